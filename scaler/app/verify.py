@@ -29,7 +29,7 @@ from scaler.model.verify_pods import NAMESPACE_PREFIX, RUN_LABEL, VerifyPods
 from scaler.verify import checks
 from scaler.verify import facts as verification_facts
 from scaler.verify.namespace import HOLDER_ANNOTATION, ScratchNamespace
-from scaler.verify.peers import choose_peers
+from scaler.verify.peers import PEERS, Peers, choose_peers
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
@@ -117,9 +117,10 @@ def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[
             verification.begin(holder.model_dump_json())
         for batch in batches:
             progress(f"verifying {', '.join(batch)}: {len(chosen)} checks")
-            others = list(wanted.peers) or _choose_peers(session, batch, existing, report, progress)
+            named = Peers(list(wanted.peers), {}, [])
+            others = named if wanted.peers else _choose_peers(session, batch, existing, report, progress)
             report.results += verification.verify(
-                batch, [name for name in others if name not in batch], _reporter(progress)
+                batch, [name for name in others.names if name not in batch], _reporter(progress), others.spare[:PEERS]
             )
             if batch is not batches[-1]:
                 verification.end(batch)
@@ -184,14 +185,14 @@ def _choose_peers(
     existing: dict[str, Node],
     report: Verified,
     progress: Callable[[str], None],
-) -> list[str]:
+) -> Peers:
     hosts = {} if isinstance(session, CloudSession) else session.cluster.hosts()
     found = choose_peers(
         session.kube, batch, existing.values(), last=_last_choice_peers(session, existing), hosts=hosts
     )
     for fault in found.faulty.values():
         _warn(report, progress, fault)
-    return found.names
+    return found
 
 
 def _warn(report: Verified, progress: Callable[[str], None], message: str) -> None:

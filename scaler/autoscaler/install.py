@@ -55,6 +55,7 @@ def unit(cluster: Cluster, options: ServerOptions, *, user: str, directory: Path
             argv += [option, str(path)]
     argv += ["--metrics-listen", str(options.metrics)] if options.metrics else []
     argv += options.drain.options()
+    argv += ["--allow-untested"] if options.allow_untested else []
     service_user = find_user(user)
     edited = file.resolve().parent if (file := cluster.settings.installer_inventory) else None
     text = render(

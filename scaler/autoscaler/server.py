@@ -67,7 +67,7 @@ class Endpoint(NamedTuple):
 
 
 class ServerOptions(NamedTuple):
-    """The addresses, the certificates and the options for drains.
+    """The addresses, the certificates and the options for drains and joins.
 
     Without ``certificates``, it listens on loopback only.
     """
@@ -76,6 +76,7 @@ class ServerOptions(NamedTuple):
     certificates: Certificates | None
     metrics: Endpoint | None = None
     drain: DrainOptions = DrainOptions()
+    allow_untested: bool = False
 
 
 def parse_endpoint(text: str, option: str) -> Endpoint:
@@ -135,7 +136,16 @@ def serve(argument: str, cluster: Cluster, options: ServerOptions, say: Callable
         groups = Groups(StateFile(cluster.name), clock)
         poller = Poller(argument, cluster, clock)
         clients = WorkerClients(poller.inspect, poller.untaint, ScalerProcess, clock)
-        worker = RequestWorker(argument, cluster.name, groups, clients, options.drain, say=say, count_run=counters.run)
+        worker = RequestWorker(
+            argument,
+            cluster.name,
+            groups,
+            clients,
+            options.drain,
+            say=say,
+            count_run=counters.run,
+            allow_untested=options.allow_untested,
+        )
         stack.enter_context(signals.handled_by(worker.stop))
         if at := options.metrics:
             port = stack.enter_context(serve_pages(at.host, at.port, pages(groups, counters, worker)))

@@ -67,12 +67,14 @@ class RequestWorker:
         *,
         say: Callable[[str], None],
         count_run: Callable[[str, int, float], None] = lambda *_: None,
+        allow_untested: bool = False,
     ) -> None:
         self._argument = argument
         self._cluster = cluster
         self._groups = groups
         self._clients = clients
         self._drain = drain
+        self._join_options = ["--keep-going", *(["--allow-untested"] if allow_untested else [])]
         self._say = say
         self._count_run = count_run
         self._reading = threading.Lock()
@@ -181,6 +183,8 @@ class RequestWorker:
         seconds = self._clients.clock.monotonic() - began
         end = result_of(result)
         self._say(f"{_command(batch)} ended with exit code {end.exit_code} after {seconds:.0f} s {end.message}".strip())
+        if result.error.hint:
+            self._say(f"next: {result.error.hint}")
         for each in result.later:
             self._say(f"later: {each}")
         self._count_run(batch.verb, result.exit_code, seconds)
@@ -207,7 +211,7 @@ class RequestWorker:
     def _argv(self, batch: Batch) -> list[str]:
         common = ["--cluster", self._argument, "--yes", "--output", "json"]
         if batch.verb == "add-node":
-            return ["add-node", *batch.hosts, "--keep-going", *common]
+            return ["add-node", *batch.hosts, *self._join_options, *common]
         return ["remove-node", *batch.hosts, *self._drain.argv(len(batch.hosts)), *common]
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import Cluster, EmptyDir, Force, Format, PlanOnly, Timeout, command_group
+from scaler.cli.options import AllowUntested, Cluster, EmptyDir, Force, Format, PlanOnly, Timeout, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -49,6 +49,7 @@ def serve(
     timeout: Timeout = "300",
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
+    allow_untested: AllowUntested = False,
     output: Format = Output.text,
 ) -> None:
     """Serve the provider until it gets a signal.
@@ -65,7 +66,7 @@ def serve(
         drain = (timeout, force, delete_emptydir_data)
         how = _server_options(
             listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback
-        )
+        )._replace(allow_untested=allow_untested)
         known = read_cluster(cluster)
         use_case.serve(cluster, known, how, report.say)
         report.result({"cluster": known.name}, lambda: None)
@@ -93,6 +94,7 @@ def install(
     user: Annotated[str, typer.Option(help="User that runs the service.")] = "",
     directory: Annotated[Path, typer.Option(help="Directory of the systemd units.")] = Path("/etc/systemd/system"),
     now: Annotated[bool, typer.Option("--now", help="Enable and start the service.")] = False,
+    allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
     output: Format = Output.text,
 ) -> None:
@@ -109,7 +111,7 @@ def install(
         drain = (timeout, force, delete_emptydir_data)
         how = _server_options(
             listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback
-        )
+        )._replace(allow_untested=allow_untested)
         unit = use_case.unit(read_cluster(cluster), how, user=user, directory=directory)
         if not plan:
             use_case.install(unit, now=now)

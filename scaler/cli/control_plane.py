@@ -11,6 +11,7 @@ from scaler.cli import names
 from scaler.cli.options import (
     AllowEven,
     AllowPending,
+    AllowUntested,
     Cluster,
     Commit,
     DaemonSets,
@@ -100,6 +101,7 @@ def add_master(
     key: Key = None,
     node_ip: NodeIp = "",
     allow_even: AllowEven = False,
+    allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
@@ -120,6 +122,7 @@ def add_master(
 
     with reporting("add-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         report.prepare = prepare_hosts
+        report.allow_untested = allow_untested
         managed = read_managed(cluster)
         if managed is not None:
             from scaler.cloud import pools
@@ -214,6 +217,7 @@ def replace_master(
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     dead: Dead = False,
+    allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
@@ -233,6 +237,7 @@ def replace_master(
 
     with reporting("replace-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         report.prepare = prepare_hosts
+        report.allow_untested = allow_untested
         drain = drain_of(
             timeout,
             force=force,
@@ -367,13 +372,13 @@ def init(
     Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
     """
     with reporting("init", output, plan=plan, yes=yes, verbose=verbose) as report:
-        report.prepare = prepare_hosts
         from scaler.app import init as use_case
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import outcome as outcome_view
         from scaler.cli.output.progress import ProgressPrinter
         from scaler.engine.lock import locked
 
+        report.prepare = prepare_hosts
         known = read_cluster(cluster)
         with locked(known.name, "init"), opened(known) as session:
             session.require_known_hosts()

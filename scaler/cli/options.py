@@ -69,6 +69,9 @@ EmptyDir = Annotated[
 AllowPending = Annotated[
     bool, typer.Option("--allow-pending", help="Also evict pods that fit on no other node; they stay Pending.")
 ]
+AllowUntested = Annotated[
+    bool, typer.Option("--allow-untested", help="Put nodes into service even if no test pod can be created.")
+]
 KeepCordon = Annotated[bool, typer.Option("--keep-cordon", help="Leave a node cordoned that could not be drained.")]
 Dead = Annotated[bool, typer.Option("--dead", help="The hosts are permanently lost: verified, and never contacted.")]
 AllowEven = Annotated[bool, typer.Option("--allow-even", help="Allow an even number of voting members at the end.")]

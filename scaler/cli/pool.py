@@ -9,6 +9,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import (
     AllowPending,
+    AllowUntested,
     Cluster,
     DaemonSets,
     EmptyDir,
@@ -114,6 +115,7 @@ def create(
     version: Version = "",
     image: Image = "",
     verify: Verify = False,
+    allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     verbose: Verbose = False,
@@ -126,6 +128,7 @@ def create(
     with reporting("pool create", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
+        report.allow_untested = allow_untested
         spec = use_case.spec_of(name, size, machine=machine, version=version, image=image)
         change_pools(
             report,
@@ -158,6 +161,7 @@ def replace(
     allow_pending: AllowPending = False,
     respect_annotations: RespectAnnotations = False,
     ignore_daemonsets: DaemonSets = True,
+    allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     verbose: Verbose = False,
@@ -177,6 +181,7 @@ def replace(
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions
 
+        report.allow_untested = allow_untested
         known, spec = require_managed(cluster), spec_of(new, 0, machine=machine, version=version, image=image)
         drain = drain_of(
             timeout,

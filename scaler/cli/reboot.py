@@ -9,6 +9,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import (
     AllowPending,
+    AllowUntested,
     Cluster,
     Commit,
     EmptyDir,
@@ -65,6 +66,7 @@ def reboot(
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
     allow_pending: AllowPending = False,
+    allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     verbose: Verbose = False,
@@ -83,6 +85,7 @@ def reboot(
         from scaler.model.durations import of_option
         from scaler.plan.plan import Reboots
 
+        report.allow_untested = allow_untested
         if bool(hosts) + bool(pool) + everything != 1:
             raise InputError("specify either hosts, or --pool, or --all", hint="scaler reboot --all --plan")
         how = Reboots(
@@ -110,6 +113,7 @@ def repair(
     delete_emptydir_data: EmptyDir = False,
     allow_pending: AllowPending = False,
     commit: Commit = False,
+    allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
@@ -125,10 +129,11 @@ def repair(
     workers are NotReady. 9: a replacement failed.
     """
     with reporting("repair", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
-        report.prepare = prepare_hosts
         from scaler.app.reboot import repair as use_case
         from scaler.model.durations import of_option
 
+        report.prepare = prepare_hosts
+        report.allow_untested = allow_untested
         use_case.limit(max_unhealthy, 0)
         drain = drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending)
         how = use_case.RepairOptions(

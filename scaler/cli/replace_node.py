@@ -10,6 +10,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import (
     AllowPending,
+    AllowUntested,
     Cluster,
     Commit,
     DaemonSets,
@@ -68,6 +69,7 @@ def replace_node(
     respect_annotations: RespectAnnotations = False,
     ignore_daemonsets: DaemonSets = True,
     commit: Commit = False,
+    allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
@@ -83,11 +85,12 @@ def replace_node(
     failed. 13 to 21: errors of the cloud.
     """
     with reporting("replace-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
-        report.prepare = prepare_hosts
         from scaler.app.inventories import read_managed
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions
 
+        report.prepare = prepare_hosts
+        report.allow_untested = allow_untested
         drain = drain_of(
             timeout,
             force=force,

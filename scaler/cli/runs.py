@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Commit, Format, PlanOnly, Verbose, Yes, command_group
+from scaler.cli.options import AllowUntested, Cluster, Commit, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import (
     announce,
@@ -136,6 +136,7 @@ def resume(
     run: Annotated[
         str, typer.Argument(metavar="[RUN]", help="The run; by default the incomplete one.", autocompletion=names.runs)
     ] = "",
+    allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     commit: Commit = False,
@@ -152,6 +153,8 @@ def resume(
         from scaler.app.session import read_any
         from scaler.cli.output import outcome as outcome_view
         from scaler.model.clouds import CloudCluster
+
+        report.allow_untested = allow_untested
 
         def change() -> None:
             known = read_any(cluster)
@@ -188,7 +191,8 @@ def _resume_run(
     all_runs = _all_runs(report, session)
     old = use_case.find_resumable(all_runs, name)
     report.say(f"run {old.name}: {old.change} {' '.join(old.hosts)}, {old.status}")
-    wanted = inspect(old, all_runs)
+    allow_untested = report.allow_untested or old.must_be_understood().allow_untested
+    wanted = inspect(old, all_runs).model_copy(update={"allow_untested": allow_untested})
     committer = check_inventory(report, session, wanted)
     tracker, update, outcome = track_installer(session, wanted), None, None
     try:

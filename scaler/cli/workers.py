@@ -10,6 +10,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import (
     AllowPending,
+    AllowUntested,
     Autoscaler,
     Cluster,
     Commit,
@@ -115,6 +116,7 @@ def add_node(
     autoscaler: Autoscaler = None,
     rollback: Rollback = False,
     verify: Verify = False,
+    allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
@@ -130,9 +132,10 @@ def add_node(
     Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
     """
     with reporting("add-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
-        report.prepare = prepare_hosts
         from scaler.app.inventories import read_managed
 
+        report.prepare = prepare_hosts
+        report.allow_untested = allow_untested
         found = read_managed(cluster)
         if found is not None:
             from scaler.cloud import scale as cloud_scale
@@ -286,6 +289,7 @@ def scale(
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
+    allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
@@ -303,11 +307,12 @@ def scale(
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
     with reporting("scale", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
-        report.prepare = prepare_hosts
         from scaler.app.inventories import read_managed
         from scaler.app.workers import scale as use_case
         from scaler.cloud import scale as cloud_scale
 
+        report.prepare = prepare_hosts
+        report.allow_untested = allow_untested
         drain = drain_of(
             timeout,
             force=force,

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+import os
 from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler.errors import PreflightError
+from scaler.gateways.kube import KubeError
+from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.state import Taint
 from scaler.plan.plan import Plan
@@ -13,10 +15,10 @@ from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes.remove_node import CHECK
 from scaler.verify import admission
 from scaler.verify.manifests import CORDON
-from scaler.verify.namespace import NotAllowedError, RefusedError, ScratchNamespace
+from scaler.verify.namespace import PODS, NotAllowedError, RefusedError, ScratchNamespace, blocks_joins, refused_pods
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
@@ -36,10 +38,11 @@ class Connected(Protocol):
 
 def predict(session: Connected, plan: AnyPlan) -> str:
     """Try the test pods of a plan that is only shown, and create nothing; return a warning, or raise PreflightError."""
-    if needed := _needed(session, plan):
-        with _refusing(needed):
-            return admission.predict(_namespace(session, "plan"), needed)
-    return ""
+    needed = _needed(session, plan)
+    if needed is None:
+        return ""
+    where = _namespace(session, "plan")
+    return _try_all(plan, needed, lambda pods: admission.predict(where, pods), runs=False)
 
 
 def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
@@ -47,17 +50,21 @@ def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
     needed = _needed(session, plan)
     if needed is None:
         return ""
-    where, warning = _namespace(session, f"{run}-plan"), ""
-    with _refusing(needed):
-        where.open()
-        try:
-            admission.try_pods(where, needed)
-        except RefusedError as e:
-            # That is no policy: the check before the drain tries again, and fails if the webhook stays down.
-            if needed.joining or not e.webhook_is_down:
-                raise
-        finally:
-            warning = where.clean_up() if where.temporary else ""
+    where, opened = _namespace(session, f"{run}-plan"), False
+
+    def attempt(pods: admission.Needed) -> str:
+        nonlocal opened
+        if not opened:
+            where.open()
+            opened = True
+        admission.try_pods(where, pods)
+        return ""
+
+    try:
+        # The steps report what they could not test.
+        _try_all(plan, needed, attempt, runs=True)
+    finally:
+        warning = where.clean_up() if opened and where.temporary else ""
     return warning
 
 
@@ -65,14 +72,36 @@ def _namespace(session: Connected, run: str) -> ScratchNamespace:
     return ScratchNamespace(session.kube, session.clock, run, session.cluster.settings.verify_pods)
 
 
-@contextmanager
-def _refusing(needed: admission.Needed) -> Iterator[None]:
+def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: Callable[[admission.Needed], str], *, runs: bool) -> str:
+    """Try the pods of the drain, which no option skips, then those of the smoke tests; return a warning."""
+    warning = ""
     try:
-        yield
+        warning = attempt(needed._replace(joining=())) if needed.drains else ""
     except RefusedError as e:
+        # The check before the drain tries a webhook again; a node that has joined by then may run the webhook's pods.
+        retried = e.webhook_is_down and (_joins_before_drain(plan) if needed.joining else runs and e.what == PODS)
         # A drain continues without its check, and warns, if the kubeconfig may not create namespaces.
-        if needed.joining or not isinstance(e, NotAllowedError):
-            raise PreflightError(e.message, hint=f"{e.hint}; nothing was changed") from e
+        if not retried and not isinstance(e, NotAllowedError):
+            raise _refusal(e) from e
+    try:
+        return (attempt(needed._replace(drains=False)) if needed.joining else "") or warning
+    except (RefusedError, KubeError) as e:
+        refused = e if isinstance(e, RefusedError) else refused_pods([e])
+        if blocks_joins(e):
+            raise _refusal(refused) from e
+        if plan.allow_untested:
+            return f"smoke tests that cannot run are left for later: {refused.message}"
+        how = "set allow_untested: true in the job's action" if os.environ.get(JOB_VARIABLE) else "add --allow-untested"
+        raise _refusal(refused, f"; to continue without the smoke tests, {how}") from e
+
+
+def _refusal(error: RefusedError, way_out: str = "") -> PreflightError:
+    return PreflightError(error.message, hint=f"{error.hint}{way_out}; nothing was changed")
+
+
+def _joins_before_drain(plan: AnyPlan) -> bool:
+    steps = [spec.step for spec in plan.steps]
+    return not {"join_verified", "replacements_verified"}.isdisjoint(steps[: steps.index(CHECK)])
 
 
 def _needed(session: Connected, plan: AnyPlan) -> admission.Needed | None:

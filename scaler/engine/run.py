@@ -15,6 +15,7 @@ from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.model import roster
 from scaler.plan.plan import StepSpec
+from scaler.steps.context import UntestedError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -147,6 +148,9 @@ class Engine:
         return plan.next_commands(self._run, undoable=undoable)
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
+        for name, why in self._context.untested.items():
+            if name not in self._failed:
+                self._context.postpone(name, why)
         outcome = Outcome(
             run=self._run,
             succeeded=succeeded,
@@ -268,8 +272,8 @@ class Engine:
 
     def _undo(self, host: Subject) -> None:
         """Undo the steps started on ``host``, last one first; stop at a step that cannot be undone, and report it."""
-        if host.name in self._committed:
-            self._left[host.name] = self._committed[host.name]
+        if host.name in self._committed or isinstance(self._causes.get(host.name), UntestedError):
+            self._left[host.name] = self._committed.get(host.name, "its node has joined, and waits for its smoke tests")
             self._send("host-left", hosts=[host.name], message=self._left[host.name])
             return
         own = (spec.step for spec in self._begun if host.name in spec.hosts)

@@ -48,6 +48,7 @@ class Scale(_DrainingAction):
     partial: bool = False
     autoscaler: Literal["keep", "pin", "disable"] | None = None
     rollback: bool = False
+    allow_untested: bool = False
 
     @model_validator(mode="after")
     def _one_thing_is_scaled(self) -> Scale:
@@ -66,6 +67,7 @@ class AddNode(BaseAction):
     do: Literal["add-node"]
     hosts: tuple[NodeName, ...] = Field(min_length=1)
     keep_going: bool = False
+    allow_untested: bool = False
 
 
 class RemoveNode(_DrainingAction):
@@ -84,6 +86,7 @@ class Reboot(_DrainingAction):
     all: bool = False
     if_required: bool = False
     skip_unhealthy: bool = False
+    allow_untested: bool = False
     max_unavailable: int | None = Field(default=None, ge=1)
     run: str | None = Field(default=None, pattern=r"^[^\x00]+$")
     run_timeout: Seconds | None = Field(default=None, ge=1)
@@ -103,6 +106,7 @@ class Repair(_DrainingAction):
     pool: Word | None = None
     after: Seconds | None = Field(default=None, ge=1)
     max_unhealthy: Annotated[str, Field(pattern=f"^({NUMBER_OR_SHARE})$"), BeforeValidator(str)] | None = None
+    allow_untested: bool = False
     boot_timeout: Seconds | None = Field(default=None, ge=1)
 
 

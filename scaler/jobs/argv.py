@@ -33,9 +33,9 @@ def certs(verb: str, cluster: str) -> tuple[str, ...]:
     return ("certs", verb, "--cluster", cluster, "--output", "json")
 
 
-def resume(run: str, cluster: str) -> tuple[str, ...]:
-    """Return the arguments that resume ``run``."""
-    return ("runs", "resume", run, "--cluster", cluster, "--yes", "--output", "json")
+def resume(run: str, cluster: str, action: Action | None = None) -> tuple[str, ...]:
+    """Return the arguments that resume ``run``; its ``action`` may allow more now than it did then."""
+    return ("runs", "resume", run, *_untested_option(action), "--cluster", cluster, "--yes", "--output", "json")
 
 
 def roll_back(run: str, cluster: str) -> tuple[str, ...]:
@@ -51,9 +51,9 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
                 if action.pool is None
                 else ("--pool", action.pool, "--to", str(action.to))
             )
-            return ("scale", *size, *_scale_options(action), *_drain_options(action))
+            return ("scale", *size, *_scale_options(action), *_untested_option(action), *_drain_options(action))
         case AddNode():
-            return ("add-node", *action.hosts, *(("--keep-going",) if action.keep_going else ()))
+            return ("add-node", *action.hosts, *_named_options(action))
         case RemoveNode():
             return ("remove-node", *action.hosts, *_drain_options(action))
         case Reboot() | Repair():
@@ -73,6 +73,10 @@ def _named_options(action: Action) -> Iterator[str]:
     """Yield an option for each key that is set; it has the key's name."""
     for key, value in action.model_dump(exclude={"do", "hosts"}, exclude_defaults=True).items():
         yield f"--{key.replace('_', '-')}" + ("" if value is True else f"={value}")
+
+
+def _untested_option(action: Action | None) -> tuple[str, ...]:
+    return ("--allow-untested",) if getattr(action, "allow_untested", False) else ()
 
 
 def _scale_options(action: Scale) -> tuple[str, ...]:

@@ -198,7 +198,7 @@ def _resume(run: JobRun) -> None:
         return
     for name in job_guards.own_runs(_unfinished(run), run.named.name):
         run.say(f"resuming incomplete run {name} of this job first")
-        result = _call(run, job_argv.resume(name, str(run.directory)))
+        result = _call(run, job_argv.resume(name, str(run.directory), run.named.job.action))
         _record_changes(run, result)
         run.note(resumed=name)
         if result.exit_code:

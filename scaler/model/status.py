@@ -90,6 +90,9 @@ class MemberSnapshot(Value):
     term: int = 0
     lag: int = 0
     alarms: tuple[str, ...] = ()
+    # For advice: the member's revision, and the command that connects to the member on its host.
+    revision: int = Field(default=0, exclude=True)
+    etcdctl: str = Field(default="etcdctl", exclude=True)
 
     @property
     def full(self) -> float:

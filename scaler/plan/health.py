@@ -92,10 +92,18 @@ def _etcd(status: Status) -> Iterator[Problem]:
             message="etcd: its members name no leader in common", next="journalctl -u etcd on each member's host"
         )
     for member in etcd.members:
-        yield from _member(member)
+        yield from _member(member, etcd)
 
 
-def _member(member: MemberSnapshot) -> Iterator[Problem]:
+def _free_space(etcd: EtcdSnapshot, *more: str) -> str:
+    """Return the commands that shrink the database of all members, each in a line of its own."""
+    member = max(etcd.members, key=lambda each: (not each.learner, each.revision))
+    verbs = (f"compact {member.revision} --physical", "defrag --cluster", *more)
+    commands = "".join(f"\n    {member.etcdctl} --command-timeout=5m {verb}" for verb in verbs)
+    return f"free space, and raise quota-backend-bytes if that is not enough; as root on {member.name}:{commands}"
+
+
+def _member(member: MemberSnapshot, etcd: EtcdSnapshot) -> Iterator[Problem]:
     if member.healthy is False:
         yield Problem(
             message=f"etcd: {member.name} is not healthy: {member.why}",
@@ -104,12 +112,13 @@ def _member(member: MemberSnapshot) -> Iterator[Problem]:
     for alarm in member.alarms:
         yield Problem(
             message=f"etcd: {member.name} has raised the alarm {alarm}",
-            next="etcdctl alarm list; after making room: etcdctl defrag, etcdctl alarm disarm",
+            next=f"etcd is full and takes no writes: {_free_space(etcd, 'alarm disarm')}"
+            if alarm == "NOSPACE"
+            else f"replace the member's data; then, as root on {member.name}:\n    {member.etcdctl} alarm disarm",
         )
     if member.full > FULL:
         yield Problem(
-            message=f"etcd: the database of {member.name} takes {member.full:.0%} of its quota",
-            next="compact and defragment it (etcdctl compact, etcdctl defrag), or raise quota-backend-bytes",
+            message=f"etcd: the database of {member.name} takes {member.full:.0%} of its quota", next=_free_space(etcd)
         )
     if member.lag > LAG:
         yield Problem(

@@ -147,7 +147,7 @@ class AnyPlan(Value):
     still the same machine; ``pods`` are the pods that are moved or deleted with them. ``dead`` are those of ``hosts``
     that were verified to be permanently lost; no step ever contacts them. ``without_api`` marks a change that is made
     while no API server answers: it cannot hold a Lease. ``resumes`` and ``rolls_back`` name the earlier run that this
-    one resumes or rolls back.
+    one resumes or rolls back. With ``allow_untested``, nodes go into service even if no test pod can be created.
     """
 
     change: str
@@ -167,6 +167,7 @@ class AnyPlan(Value):
     rolls_back: str = ""
     seen: dict[str, RecordedIdentity] = Field(default={})
     pods: tuple[Leaving, ...] = ()
+    allow_untested: bool = Field(default=False, exclude_if=lambda value: not value)
     # Whether `scaler runs rollback` can roll back a run of this kind of plan.
     can_roll_back: ClassVar[bool] = True
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from scaler.errors import StepError
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
@@ -22,6 +24,10 @@ Failures = dict[str, str]
 """Map each host on which a step failed to the reason; the step succeeded on all other hosts."""
 
 
+class UntestedError(StepError):
+    """A step could not test its hosts. That is not their fault, so they are not rolled back."""
+
+
 @dataclass(kw_only=True)
 class RunContext:
     """Provide what every step may use, on hosts or in a cloud, for one run on one cluster.
@@ -29,7 +35,8 @@ class RunContext:
     ``note`` writes a fact to the journal, before or after the action that it is about. ``later`` has what could not be
     reached and may be finished later. ``fence`` is called before each step; it raises LockedError if this run may no
     longer change the cluster. ``earlier`` are the runs that this run resumes, by host: it owns what they started.
-    A step of a plan without the API calls ``take_lease`` once it has brought the API back.
+    A step of a plan without the API calls ``take_lease`` once it has brought the API back. ``untested`` has the
+    smoke tests that could not run, by node; the outcome has them under ``later``.
     """
 
     run: str
@@ -43,6 +50,7 @@ class RunContext:
     earlier: dict[str, tuple[str, ...]] = field(default_factory=dict)
     measures: dict[str, Any] = field(default_factory=dict)
     later: dict[str, str] = field(default_factory=dict)
+    untested: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
 
     def warn(self, message: str) -> None:

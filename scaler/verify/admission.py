@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.gateways.kube import resources
 from scaler.model.verify_pods import NAMESPACE_PREFIX
 from scaler.verify.manifests import JsonObject, PodPlace
-from scaler.verify.namespace import RefusedError, ScratchNamespace, refused_pods
+from scaler.verify.namespace import PODS, RefusedError, ScratchNamespace, refused_pods
 from scaler.verify.objects import free_pods, main_service, quick_pods
 from scaler.verify.quotas import Quotas
 
@@ -47,7 +47,7 @@ class Admission:
             raise form
         objects = build(place._replace(bound=form.bound, seccomp=form.seccomp))
         if why := self.quotas.take(objects):
-            raise RefusedError("test pods", why)
+            raise RefusedError(PODS, why)
         return objects
 
     def _find_form(self, build: Build, place: PodPlace) -> PodPlace | RefusedError:

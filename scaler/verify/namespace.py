@@ -12,7 +12,15 @@ from typing import TYPE_CHECKING
 from scaler import assets
 from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import AlreadyExistsError, ForbiddenError, KubeError, WebhookError, resources
+from scaler.gateways.kube import (
+    AlreadyExistsError,
+    ForbiddenError,
+    KubeError,
+    TooManyRequestsError,
+    WebhookError,
+    resources,
+)
+from scaler.gateways.kube.errors import EtcdFullError, UnauthorizedError
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.model.versions import reached
 from scaler.verify.manifests import APP, prefix_of
@@ -33,7 +41,7 @@ DELETE_SECONDS = 30.0
 _STRICT_SINCE = "1.25"
 HOLDER_ANNOTATION = "scaler/verified-by"
 _ENFORCE = "pod-security.kubernetes.io/enforce"
-_NAMESPACE = "test namespace"
+PODS, _NAMESPACE = "test pods", "test namespace"
 # What a new namespace answers until the controller manager has seen it. No reason or cause identifies these.
 _NOT_YET = ("error looking up service account", "status unknown for quota")
 _NO_DRY_RUN = "does not support dry run"
@@ -59,28 +67,31 @@ _SETTINGS = {
     r"pull ?policy": "container.imagePullPolicy",
     r"runtime ?class": "spec.runtimeClassName",
 }
-_WEBHOOK_ADVICE = "see whether the webhook's pods run, and its Service has endpoints"
 _MOST_CHARACTERS = 800
 
 
 class RefusedError(ScalerError):
-    """The cluster refuses test objects; ``why`` is the server's message."""
+    """The cluster refuses test objects; ``why`` is the server's message, and ``error`` its response."""
 
-    def __init__(self, what: str, why: str, *, webhook_is_down: bool = False) -> None:
-        advice = _WEBHOOK_ADVICE if webhook_is_down and what != _NAMESPACE else _advice(what, why)
-        hint = f"{advice}; see {assets.page('reference/test-pods.md')}"
-        super().__init__(f"the {what} cannot be created: {why}", hint=hint)
-        self.why, self.webhook_is_down = why, webhook_is_down
+    def __init__(self, what: str, why: str, error: KubeError | None = None) -> None:
+        super().__init__(f"the {what} cannot be created: {why}", hint=_advice(what, why, error))
+        self.what, self.why, self.error = what, why, error
+        self.webhook_is_down = isinstance(error, WebhookError)
 
 
 class NotAllowedError(RefusedError):
     """The kubeconfig may not create namespaces."""
 
 
+def blocks_joins(error: ScalerError) -> bool:
+    """Return whether the cause of ``error`` also stops a join without tests."""
+    return isinstance(error.error if isinstance(error, RefusedError) else error, EtcdFullError | UnauthorizedError)
+
+
 def refused_pods(errors: Sequence[KubeError], separator: str = "; ") -> RefusedError:
     """Return the error for test objects that the API server has refused with ``errors``."""
     why = separator.join(dict.fromkeys(map(_one_line, errors)))
-    return RefusedError("test pods", why, webhook_is_down=any(isinstance(e, WebhookError) for e in errors))
+    return RefusedError(PODS, why, next((e for e in errors if e.hint), errors[0]))
 
 
 class ScratchNamespace:
@@ -131,7 +142,7 @@ class ScratchNamespace:
             errors.append(error)
         error = errors[len(levels)]
         kind = NotAllowedError if isinstance(error, ForbiddenError) else RefusedError
-        raise kind(_NAMESPACE, _one_line(error), webhook_is_down=isinstance(error, WebhookError))
+        raise kind(_NAMESPACE, _one_line(error), error)
 
     def dry_run(self, objects: Sequence[JsonObject]) -> KubeError | None:
         """Return the error with which the server would refuse objects, or the pods that they would create."""
@@ -196,6 +207,8 @@ class ScratchNamespace:
 
     def why(self, pod: JsonObject) -> str:
         """Return the last event of a pod that is not Ready; warnings take precedence."""
+        if (status := pod.get("status", {})).get("phase") == "Failed" and status.get("reason"):
+            return " ".join(f"{status['reason']}: {status.get('message', '')}".split())
         events, about = [], f"involvedObject.name={pod['metadata']['name']}"
         with suppress(ScalerError):
             events = self.kube.get(resources.EVENTS, namespace=self.namespace, fields=about)
@@ -263,7 +276,22 @@ def _one_line(error: KubeError) -> str:
     return textwrap.shorten(error.detail, _MOST_CHARACTERS, placeholder=" …")
 
 
-def _advice(what: str, why: str) -> str:
+def _advice(what: str, why: str, error: KubeError | None) -> str:
+    """Return the next step for the error; only a policy's refusal depends on the object."""
+    if isinstance(error, TooManyRequestsError):
+        return "the API server is overloaded: run the same command again later"
+    if isinstance(error, WebhookError):
+        advice = f"{error.hint}, or set verify_pods.namespace to an existing namespace that the webhook leaves out"
+    elif error and error.hint:
+        return error.hint
+    else:
+        # Without an error, scaler itself has found that a quota is too small.
+        full = error is None or "exceeded quota" in why
+        advice = ("raise the quota; or " if full else "") + _settings_for(what, why)
+    return f"{advice}; see {assets.page('reference/test-pods.md')}"
+
+
+def _settings_for(what: str, why: str) -> str:
     elsewhere = "verify_pods.namespace to a namespace that admits them"
     if what == _NAMESPACE:
         return (

@@ -21,13 +21,18 @@ PEERS = 3
 # These are only tried if none of the first ones is usable.
 _MORE = 30
 _SECONDS = 5
+_PROBLEMS = {"MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"}
 
 
 class Peers(NamedTuple):
-    """The names of usable nodes, and those that are not, each with the reason and the next step."""
+    """The names of usable nodes, and those that are not, each with the reason and the next step.
+
+    The ``spare`` nodes are for the case that the first ones run no pod, or have a faulty network.
+    """
 
     names: list[str]
     faulty: dict[str, str]
+    spare: list[str]
 
 
 def candidates(kube: Kube, names: Sequence[str], last: Sequence[str]) -> list[Node]:
@@ -35,7 +40,12 @@ def candidates(kube: Kube, names: Sequence[str], last: Sequence[str]) -> list[No
     others, limit = {*names, *last}, len(names) + len(last) + PEERS + _MORE
     first = [Node.model_validate(each) for each in kube.get(resources.NODES, limit=limit)]
     suitable = [node for node in first if node.name not in others and node.ready and not node.spec.unschedulable]
-    return first if len(first) < limit or len(suitable) >= _MORE // 2 else api.nodes(kube)
+    if len(first) < limit:
+        return first
+    if len(suitable) < _MORE // 2:
+        return api.nodes(kube)
+    missing = set(last) - {node.name for node in first}
+    return first + (api.nodes(kube, sorted(missing)[:PEERS]) if missing else [])
 
 
 def choose_peers(
@@ -47,7 +57,7 @@ def choose_peers(
     inventory, if it has any.
     """
     old, deferred = [node for node in existing if node.name not in names and node.ready], set(last)
-    old.sort(key=lambda node: (node.spec.unschedulable, node.name in deferred, node.name))
+    old.sort(key=lambda node: (_has_problem(node), node.spec.unschedulable, node.name in deferred, node.name))
     ordered = [node.name for node in old]
     usable, faulty = list[str](), dict[str, str]()
     for batch in (ordered[:PEERS], ordered[PEERS : PEERS + _MORE]):
@@ -60,7 +70,14 @@ def choose_peers(
                 if error and not isinstance(error, ForbiddenError | NotFoundError)
             }
             usable = [name for name in batch if name not in faulty][:PEERS]
-    return Peers(usable, _explain_faults(kube, faulty, old, hosts))
+    rest = [name for name in ordered if name not in usable and name not in faulty]
+    # Masters have room when all workers are full.
+    spare = list(dict.fromkeys([*[name for name in rest if name in deferred][:PEERS], *rest]))[:_MORE]
+    return Peers(usable, _explain_faults(kube, faulty, old, hosts), spare)
+
+
+def _has_problem(node: Node) -> bool:
+    return any(each.type in _PROBLEMS and each.status == "True" for each in node.status.conditions)
 
 
 def _explain_faults(

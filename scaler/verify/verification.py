@@ -6,7 +6,7 @@ from copy import copy
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import nodes, resources
+from scaler.gateways.kube import ForbiddenError, WebhookError, nodes, resources
 from scaler.gateways.parallel import Threads, run_each
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.verification import NodeResult, Result
@@ -41,7 +41,7 @@ class Verification:
     """One run of the chosen checks, in one namespace, on one batch of nodes after the other.
 
     With ``quick``, for the smoke tests of a join, each node gets one small pod that bypasses the scheduler. A check
-    whose objects the cluster refuses is not run.
+    whose objects the cluster refuses is not run. ``unusable`` has the peers that could not serve, with the reason.
     """
 
     _admission: Admission
@@ -75,6 +75,7 @@ class Verification:
         self._snapshot = NamespaceSnapshot(where)
         self._created_at = 0.0
         self._deadline = 0.0
+        self.unusable: dict[str, str] = {}
 
     def begin(self, holder: str = "") -> None:
         """Create the namespace and the shared objects."""
@@ -95,13 +96,8 @@ class Verification:
             # Read what the shared objects have left.
             self._admission = Admission(self._namespace, self._image)
 
-    def verify(
-        self, names: Sequence[str], peers: Sequence[str], report: Callable[[NodeResult], None]
-    ) -> list[NodeResult]:
-        """Run all checks on each of ``names``; each result is also passed to ``report``.
-
-        Network checks use ``peers``, or the other nodes in ``names`` if there are no peers.
-        """
+    def start(self, names: Sequence[str], peers: Sequence[str], *, every_peer: bool = False) -> dict[str, Peer]:
+        """Create the missing objects of ``names`` and ``peers``, wait, and return the nodes whose pod runs."""
         self._deadline = self._namespace.clock.monotonic() + self._seconds
         self._snapshot = NamespaceSnapshot(self._namespace)
         self._admission.quotas.release()
@@ -112,7 +108,7 @@ class Verification:
         self._namespace.create(pods)
         with Threads(1) as pool:
             creation = pool.submit(self._namespace.create, others)
-            self._wait_for_pods(names, peers)
+            self._wait_for_pods(names, peers, all if every_peer or self._all_peers else any)
             creation.result()
         services = self._namespace.kube.get(resources.SERVICES, namespace=self._namespace.namespace)
         self._services = {
@@ -122,8 +118,28 @@ class Verification:
         }
         addresses = {name: self._peer(name) for name in (*names, *peers) if self._is_ready(name)}
         self._running = [name for name in peers if name in addresses]
-        if peers and not self._running:
-            why = "; ".join(f"{name}: {self._why_not_ready(name)}" for name in peers)
+        for name in peers if every_peer or not self._running else ():
+            if name not in addresses:
+                self.unusable[name] = self._why_not_ready(name)
+        return addresses
+
+    def verify(
+        self,
+        names: Sequence[str],
+        peers: Sequence[str],
+        report: Callable[[NodeResult], None],
+        spare: Sequence[str] = (),
+    ) -> list[NodeResult]:
+        """Run all checks on each of ``names``; each result is also passed to ``report``.
+
+        Network checks use ``peers``, the ``spare`` nodes if no peer runs a pod, or else the other nodes in ``names``.
+        """
+        addresses = self.start(names, peers)
+        if spare and addresses and not self._running:
+            self.delete_pods(peers)
+            addresses = self.start(names, spare)
+        if peers and not self._running and not self._quick:
+            why = "; ".join(f"{name}: {why}" for name, why in self.unusable.items())
             raise ScalerError(f"no pod starts on any other node to test the network with: {why}")
 
         def verify_node(name: str) -> NodeResult:
@@ -140,6 +156,20 @@ class Verification:
                 raise result
             results.append(result)
         return results
+
+    def run_line(self, check: ShellCheck, name: str, peer: str) -> Result:
+        """Run one check of ``name`` with ``peer``; raises ScalerError if it cannot run."""
+        if not (self._is_ready(name) and self._is_ready(peer)):
+            raise ScalerError(f"the pod on {name} or on {peer} no longer runs")
+        self._deadline = self._namespace.clock.monotonic() + self._seconds
+        context = self._context(name, [self._peer(peer)], self._peer(name), {})
+        part, on_peer = SIDES[check.side]
+        return self._run_script(context, [check], self._places[peer if on_peer else name].name(part))[0]
+
+    def delete_pods(self, names: Sequence[str]) -> None:
+        """Delete the main pods of ``names`` at once, which frees their quota and takes them out of the Service."""
+        pods = [self._places[name].name("main") for name in names]
+        self._namespace.kube.delete(resources.PODS, pods, namespace=self._namespace.namespace, grace_seconds=0)
 
     def end(self, names: Sequence[str]) -> None:
         """Delete the objects of a batch, so that the next one has enough resources."""
@@ -168,9 +198,11 @@ class Verification:
             try:
                 pods += self._admission.admit(build, self._places[name])
                 admitted.append(name)
-            except RefusedError:
-                if self._all_peers or (name == peers[-1] and not admitted):
+            except RefusedError as e:
+                if self._all_peers or (name == peers[-1] and not admitted and not self._quick):
                     raise
+                if not admitted:
+                    self.unusable[name] = e.why
         return pods, admitted
 
     def _other_parts(self, names: Sequence[str], peers: Sequence[str]) -> list[dict[str, Any]]:
@@ -199,17 +231,33 @@ class Verification:
             if (refused := _parts_of(check) & self._refused.keys())
         ]
 
-    def _wait_for_pods(self, names: Sequence[str], peers: Sequence[str]) -> None:
-        """Wait for the pods that checks connect to: on all of ``names``, and on one or all of the peers."""
-        enough = all if self._all_peers else any
+    def _wait_for_pods(
+        self, names: Sequence[str], peers: Sequence[str], enough: Callable[[Iterable[bool]], bool]
+    ) -> None:
+        """Wait for the pods that checks connect to, unless they have failed: on ``names``, and on ``enough`` peers."""
+        hosts = any("host" in _parts_of(check) for check in self._chosen)
 
-        def all_run() -> bool:
-            hosts = any("host" in _parts_of(check) for check in self._chosen)
-            running = [self._is_ready(name) and (not hosts or self._is_ready(name, "host")) for name in names]
-            peers_running = [self._is_ready(name) and (not hosts or self._is_ready(name, "host")) for name in peers]
-            return all(running) and (not peers or enough(peers_running))
+        def states(on: Sequence[str]) -> list[bool]:
+            alive = (name for name in on if self._status(name).get("phase") != "Failed")
+            return [self._is_ready(name) and (not hosts or self._is_ready(name, "host")) for name in alive] or [True]
 
-        self._snapshot.watch_pods(all_run, min(scaled(START_SECONDS), self._seconds))
+        self._snapshot.watch_pods(
+            lambda: all(states(names)) and enough(states(peers)), min(scaled(START_SECONDS), self._seconds)
+        )
+
+    def _status(self, name: str) -> dict[str, Any]:
+        return dict((self._snapshot.pod(self._places[name].name("main")) or {}).get("status", {}))
+
+    def _is_full(self, name: str) -> bool:
+        """Return whether other pods took the room of the test pod, as Pending pods do on a node without a cordon."""
+        if not self._status(name).get("reason", "").startswith("OutOf"):
+            return False
+        try:
+            found = self._namespace.kube.get(resources.PODS, fields=f"spec.nodeName={name}")
+        except ForbiddenError:
+            return True
+        others = [pod["metadata"] for pod in found if RUN_LABEL not in pod["metadata"].get("labels", {})]
+        return any(all(owner["kind"] != "DaemonSet" for owner in meta.get("ownerReferences", ())) for meta in others)
 
     def _is_ready(self, name: str, part: str = "main") -> bool:
         pod = self._snapshot.pod(self._places[name].name(part))
@@ -222,7 +270,7 @@ class Verification:
     def _peer(self, name: str) -> Peer:
         """Return the addresses of a node's pod, and of the Service for this pod."""
         number = self._places[name].number
-        status = (self._snapshot.pod(self._places[name].name("main")) or {})["status"]
+        status = self._status(name)
         service_ip = self._services.get(f"on-{number}", {}).get("clusterIP", "")
         ports = self._services.get(f"port-{number}", {"ports": [{}]})["ports"]
         return Peer(name, status["podIP"], status.get("hostIP", ""), service_ip, ports[0].get("nodePort", 0))
@@ -231,11 +279,12 @@ class Verification:
         began = self._namespace.clock.monotonic()
         main = self._places[name].name("main")
         stages = {stage: round(at - self._created_at, 2) for stage, at in self._snapshot.stages(main).items()}
-        results = (
-            self._run_checks(name, peers, addresses[name], stages)
-            if name in addresses
-            else _results_without_pod(self._chosen, self._why_not_ready(name), self._seconds)
-        )
+        if name in addresses:
+            results = self._run_checks(self._context(name, peers, addresses[name], stages))
+        elif self._quick and self._is_full(name):
+            results = _all_not_run(self._chosen, f"the node is full: {self._why_not_ready(name)}")
+        else:
+            results = _results_without_pod(self._chosen, self._why_not_ready(name), self._seconds)
         seconds = self._namespace.clock.monotonic() - (self._created_at if name in addresses else began)
         return NodeResult(
             node=name,
@@ -245,7 +294,7 @@ class Verification:
             checks=tuple(sorted([*results, *self._not_run()], key=lambda each: (each.group, each.check))),
         )
 
-    def _run_checks(self, name: str, peers: Sequence[Peer], own: Peer, stages: dict[str, float]) -> list[Result]:
+    def _context(self, name: str, peers: Sequence[Peer], own: Peer, stages: dict[str, float]) -> NodeTestContext:
         main = self._snapshot.pod(self._places[name].name("main")) or {"spec": {"containers": []}}
         target = CheckTarget(
             own=own,
@@ -257,7 +306,9 @@ class Verification:
             prefix=self._namespace.prefix,
             resources=next((c.get("resources", {}) for c in main["spec"]["containers"] if c["name"] == "main"), {}),
         )
-        context = NodeTestContext(self._namespace, self._snapshot, target, stages, self._deadline)
+        return NodeTestContext(self._namespace, self._snapshot, target, stages, self._deadline)
+
+    def _run_checks(self, context: NodeTestContext) -> list[Result]:
         results: list[Result] = []
         # Large packets are sent first: later, the kernel knows the path MTU.
         for first in (True, False):
@@ -295,7 +346,11 @@ class Verification:
                 return self._run_script(context, lines, self._places[name].name(part))
             except ScalerError as e:
                 failures.append(f"{name}: {e.message}")
-        raise ScalerError(f"kubectl exec works on no other node to test the network with: {'; '.join(failures)}")
+                self.unusable[name] = f"kubectl exec fails: {e.message}"
+        why = f"kubectl exec works on no other node to test the network with: {'; '.join(failures)}"
+        if not self._quick:
+            raise ScalerError(why)
+        return _all_not_run(lines, why)
 
     def _run_lines(
         self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str, peer: str = ""
@@ -304,6 +359,8 @@ class Verification:
         try:
             return self._run_script(context, lines, pod)
         except ScalerError as e:
+            if self._quick and isinstance(e, WebhookError):
+                return _all_not_run(lines, e.message)
             why = f"the checks do not run on {peer}: {e.message}" if peer else e.message
             results = checks.results(lines, "", context.target)
             return [_with_reason(each, why) if each.outcome == "failed" else each for each in results]
@@ -368,6 +425,10 @@ def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> l
         Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else _NOT_TRIED)
         for each in chosen
     ]
+
+
+def _all_not_run(chosen: Sequence[Check], why: str) -> list[Result]:
+    return [Result(check=each.name, group=each.group, outcome="not run", reason=why) for each in chosen]
 
 
 def _with_reason(result: Result, why: str) -> Result:

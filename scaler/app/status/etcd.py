@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from typing import TYPE_CHECKING
 
 from scaler.app.status import hosts as status_hosts
@@ -10,6 +11,7 @@ from scaler.app.status.hosts import HostSnapshot
 from scaler.errors import ScalerError
 from scaler.gateways.parallel import run_each
 from scaler.model.etcd import Member, MemberStatus
+from scaler.model.inventory import EtcdClient
 from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
 from scaler.steps.etcd.health import QUOTA_BYTES, client_url, peer_url
 
@@ -64,7 +66,8 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
             )
             seen.append(base)
         else:
-            seen.append(base.model_copy(update=_own(snapshots[host.name], newest, learner=member.learner)))
+            state = _own(snapshots[host.name], newest, learner=member.learner)
+            seen.append(base.model_copy(update={**state, "etcdctl": _etcdctl(cluster, host)}))
             if seen[-1].healthy is None and not snapshots[host.name].away:
                 unknown.append(
                     Unknown(what=f"etcd member {base.name}", why=seen[-1].why, next=_hint(snapshots[host.name]))
@@ -102,6 +105,15 @@ def _listed(
     return stand_in, [Unknown(what="etcd's member list", why=why, next=hint)]
 
 
+def _etcdctl(cluster: Cluster, host: Host) -> str:
+    """Return the command with which an operator on ``host`` connects to its member."""
+    own = cluster.settings.etcd_client or EtcdClient()
+    root = '"/proc/$(pgrep -xo etcd)/root"' if own.in_pod else ""
+    program = f"{own.bin_dir or cluster.settings.bin_dir}/etcdctl"
+    tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
+    return f"ETCDCTL_API=3 {root}{shlex.join([program, f'--endpoints={own.url(host)}', *tls])}"
+
+
 def _hint(snapshot: HostSnapshot) -> str:
     """Return what to do about a member that could not be queried."""
     failed = snapshot.member if isinstance(snapshot.member, ScalerError) else snapshot.health
@@ -129,6 +141,7 @@ def _own(snapshot: HostSnapshot, newest: int, *, learner: bool) -> dict[str, obj
         "version": status.version,
         "db_bytes": status.db_size,
         "quota_bytes": status.quota or quota or QUOTA_BYTES,
+        "revision": status.header.revision,
         "term": status.header.raft_term,
         "lag": max(0, newest - status.raft_index),
     }

@@ -41,7 +41,7 @@ def complete_for(context: Context) -> Iterator[None]:
 def commands(text: str) -> Iterator[re.Match[str]]:
     """Yield the commands in ``text``: those of scaler, and of the other programs that hints suggest."""
     own = getattr(_running[-1].find_root().command, "commands", ()) if _running else ()
-    starts = "|".join([*(f"scaler {name}" for name in own), *_OTHER_PROGRAMS])
+    starts = "|".join([*(f"scaler {name}" for name in own), *_OTHER_PROGRAMS, "ETCDCTL_API=3"])
     return re.finditer(rf"(?<![^\s(])(?:{starts})(?![\w-])(?: {_WORD})*", text)
 
 

@@ -42,6 +42,7 @@ def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
         "failed": outcome.failed if outcome else {},
         "left": outcome.left if outcome else {},
         "seconds": {name: round(value, 3) for name, value in outcome.seconds.items()} if outcome else {},
+        "later": outcome.later if outcome else {},
         "warnings": list(outcome.warnings) if outcome else [],
         # Some nodes may have been added although the run failed.
         "changed": acted or bool(added or removed),

@@ -55,6 +55,7 @@ class Report:
     ) -> None:
         self.command, self.output = command, output
         self.plan_only, self.yes, self.verbose, self.commit = plan, yes, verbose, commit
+        self.allow_untested = False
         self.pipe_closed = False
         self.prepare = False
         self.confirmed_plan: object = None

@@ -43,12 +43,11 @@ class PoolNodesVerified:
         # Masters, and virtual nodes without a machine, are tainted: a pod is less likely to start there.
         last = [node.name for node in all_nodes if not node.takes_pods]
         try:
-            peers = smoke_tests.peers_for(context, list(chosen), all_nodes, last, hosts={})
-            failed = smoke_tests.run_smoke_tests(context, list(chosen), peers, context.cluster.settings.verify_image)
+            failed = smoke_tests.run_smoke_tests(context, list(chosen), all_nodes, last, hosts={})
         except ScalerError as e:
             raise PartialError(
                 f"pool {name}: its nodes are Ready, but the smoke tests could not run: {e.message}",
-                hint="the nodes stay schedulable; repeat the tests: scaler runs resume",
+                hint=f"the nodes stay schedulable; {e.hint}",
             ) from e
         if not failed:
             return {}

@@ -12,6 +12,8 @@ from scaler.errors import CredentialsError, PreflightError, ScalerError, Unreach
 # The API server reports these as internal errors, with no reason or cause that tells them apart.
 _NO_ETCD = ("etcdserver: request timed out", "etcdserver: no leader", "etcdserver: leader changed")
 _WEBHOOK = "failed calling webhook"
+_DENIED = "denied the request"
+_ETCD_FULL = "database space exceeded"
 
 
 class KubeError(ScalerError):
@@ -60,6 +62,14 @@ class TooManyRequestsError(KubeError):
 
 class WebhookError(KubeError):
     """The API server gets no answer from an admission webhook."""
+
+
+class ServerFaultError(KubeError):
+    """The API server fails at a request, whatever the object is like."""
+
+
+class EtcdFullError(ServerFaultError):
+    """etcd has the alarm NOSPACE, and takes no writes."""
 
 
 class NotReadyError(KubeError):
@@ -119,6 +129,8 @@ _BY_STATUS: dict[int, type[KubeError]] = {
 _HINTS: dict[type[KubeError], str] = {
     UnauthorizedError: "see whether the client certificate in admin_kubeconfig has expired",
     WebhookError: "see whether the webhook's pods run, and its Service has endpoints",
+    ServerFaultError: "the API server has an internal error; find the cause: scaler status",
+    EtcdFullError: "etcd is full and takes no writes; get the commands that free space: scaler status",
 }
 
 
@@ -130,7 +142,9 @@ def from_response(action: str, code: int, body: str, *, from_kubelet: bool = Fal
     detail = status.get("message") or body.strip() or f"HTTP status {code}"
     reason, details = status.get("reason", ""), status.get("details") or {}
     kind = _BY_STATUS.get(code, KubeError)
-    if code >= HTTPStatus.INTERNAL_SERVER_ERROR:
+    if _ETCD_FULL in detail:
+        kind = EtcdFullError
+    elif code >= HTTPStatus.INTERNAL_SERVER_ERROR:
         if any(sign in detail for sign in _NO_ETCD):
             # It is unknown whether a write was done, so this is no refusal.
             return UnreachableError(
@@ -143,6 +157,8 @@ def from_response(action: str, code: int, body: str, *, from_kubelet: bool = Fal
             return NoAnswerError(" ".join(detail.split()))
         elif code in {HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE} and not (from_kubelet and status):
             return SilentServerError(" ".join(detail.split()))
+        elif not from_kubelet and _DENIED not in detail:
+            kind = ServerFaultError
     elif reason == "AlreadyExists":
         kind = AlreadyExistsError
     elif kind is NotFoundError and not (details.get("name") or from_kubelet):

@@ -130,6 +130,11 @@ def _put(kube: Kube, version: str, annotations: dict[str, str], spec: dict[str, 
         return client.replace(lease)
     except (ObjectChangedError, AlreadyExistsError, NotFoundError) as e:
         raise LeaseChangedError(f"the lease was changed in between: {e.detail}") from e
+    except KubeError as e:
+        e.hint = (
+            e.hint or f"every change writes the Lease {NAMESPACE}/{NAME}: RBAC, policies and quotas must allow that"
+        )
+        raise
 
 
 def _version(lease: dict[str, Any]) -> str:

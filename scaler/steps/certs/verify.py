@@ -112,6 +112,8 @@ def _run_pod(context: StepContext, node: str) -> str:
             context.warn(f"no pod was started to verify the renewal: {node} cannot pull {context.verify_image}")
         elif result.failed:
             return f"{reasons(result)} (if the network plugin has an expired copy of a certificate, restart its pods)"
+        elif result.checks[0].outcome == "not run":
+            context.warn(f"no pod was started to verify the renewal on {node}: {result.checks[0].reason}")
     except RefusedError as e:
         context.warn(f"no pod was started to verify the renewal: {e.message}")
     finally:

@@ -54,7 +54,7 @@ _HINTS = {
     Reason.UNKNOWN: "no member was changed; see the state of each member: scaler status",
     Reason.NO_QUORUM: "start the members that are down; see the state of each member: scaler status",
     Reason.LEARNER: "promote or remove it first: etcdctl member list, etcdctl member remove ID",
-    Reason.ALARM: "etcdctl alarm list; after freeing space: etcdctl defrag, etcdctl alarm disarm",
+    Reason.ALARM: "fix the cause before etcdctl alarm disarm; get the complete commands: scaler status",
     Reason.UNHEALTHY: "repair or remove the unhealthy member first",
 }
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
+from scaler.model.summaries import host_list, shown
+from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
 from scaler.steps.workers import readiness
-from scaler.verify import checks
+from scaler.verify import checks, network_faults
 from scaler.verify.checks import ClusterFeatures
-from scaler.verify.namespace import ScratchNamespace
-from scaler.verify.peers import candidates, choose_peers
+from scaler.verify.namespace import ScratchNamespace, blocks_joins
+from scaler.verify.peers import PEERS, candidates, choose_peers
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
@@ -18,10 +20,12 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host, Settings
     from scaler.model.state import Node
+    from scaler.model.verification import NodeResult
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
     from scaler.steps.context import Failures, RunContext
+    from scaler.verify.peers import Peers
 
 
 def describe_namespace(site: VerifyPods) -> str:
@@ -35,18 +39,71 @@ def describe_smoke_tests(image: str, site: VerifyPods) -> str:
     return f"Start a pod of {image} on it {describe_namespace(site)}; check logs, {names}."
 
 
-def run_smoke_tests(context: RunContext, names: Sequence[str], peers: Sequence[str], image: str) -> Failures:
+def run_smoke_tests(
+    context: RunContext, names: Sequence[str], existing: Sequence[Node], last: Iterable[str], hosts: Mapping[str, Host]
+) -> Failures:
+    """Test ``names`` with some of the ``existing`` nodes; return only faults of ``names``, and note what did not run.
+
+    Raises UntestedError if the cluster lets no test run, unless the plan allows that.
+    """
+    peers = choose_peers(context.kube, names, existing, last, hosts)
+    for fault in peers.faulty.values():
+        context.warn(fault)
+    try:
+        results = _verify(context, names, peers)
+    except ScalerError as e:
+        if blocks_joins(e) or not context.plan.allow_untested:
+            resume = f"scaler runs resume {context.run}"
+            untested = "" if blocks_joins(e) else f"or continue without the tests: {resume} --allow-untested"
+            hint = "; ".join(filter(None, [e.hint, f"repeat the tests: {resume}", untested]))
+            raise UntestedError(e.message, hint=hint) from e
+        for name in names:
+            _leave_for_verify(context, name, "the smoke tests", e.message)
+        return {}
+    old = {node.name for node in existing} - set(names)
+    for result in (each for each in results if not each.failed):
+        if skipped := [each for each in result.checks if each.outcome == "not run"]:
+            _leave_for_verify(context, result.node, ", ".join(each.check for each in skipped), skipped[0].reason)
+        elif old and old.isdisjoint(result.peers):
+            _leave_for_verify(
+                context, result.node, ", ".join(network_faults.BETWEEN_NODES), "no old node runs a test pod"
+            )
+    return {result.node: reasons(result) for result in results if result.failed}
+
+
+def _verify(context: RunContext, names: Sequence[str], peers: Peers) -> list[NodeResult]:
     """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up."""
     where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
-    verification = Verification(where, ClusterFeatures(), checks.checks(), image=image, quick=True)
+    verification = Verification(where, ClusterFeatures(), checks.checks(), image=context.verify_image, quick=True)
+    results: list[NodeResult] = []
     try:
         # The tests of the hosts before these had the same namespace.
         where.wait_until_deleted()
         verification.begin()
-        results = verification.verify(names, peers, lambda _: None)
-        return {result.node: reasons(result) for result in results if result.failed}
+        results = verification.verify(names, peers.names, lambda _: None, peers.spare)
+        if any(map(network_faults.is_in_doubt, results)):
+            usable = [name for name in (*peers.names, *peers.spare) if name not in verification.unusable]
+            results = network_faults.recheck(verification, results, usable)
+    except ScalerError as e:
+        # Failed checks stay failed if they cannot be repeated.
+        if not results:
+            raise
+        context.warn(f"the network checks were not repeated with other nodes: {e.message}")
     finally:
-        clean_up(context)
+        try:
+            clean_up(context)
+        except ScalerError as e:
+            context.warn(f"the test objects in namespace {where.namespace} were not deleted: {e.message}")
+    unusable = list(verification.unusable)
+    for name in unusable[:PEERS]:
+        context.warn(f"node {name} cannot take part in the smoke tests: {verification.unusable[name]}")
+    if unusable[PEERS:]:
+        context.warn(f"more nodes cannot take part in the smoke tests: {shown(host_list(unusable[PEERS:]))}")
+    return results
+
+
+def _leave_for_verify(context: RunContext, name: str, what: str, why: str) -> None:
+    context.untested[name] = f"{what} did not run: {why}; once that is fixed: scaler verify {name}"
 
 
 def clean_up(context: RunContext) -> None:
@@ -55,23 +112,8 @@ def clean_up(context: RunContext) -> None:
         context.warn(ScratchNamespace(context.kube, context.clock, run, context.verify_pods).clean_up())
 
 
-def peers_for(
-    context: RunContext, names: Sequence[str], existing: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
-) -> list[str]:
-    """Return existing nodes to test ``names`` with; warn about those that cannot be used."""
-    peers = choose_peers(context.kube, names, existing, last, hosts)
-    for fault in peers.faulty.values():
-        context.warn(fault)
-    if peers.faulty and not peers.names:
-        raise ScalerError(
-            f"the network cannot be verified with any other node: {'; '.join(peers.faulty.values())}",
-            hint=f"repair {', '.join(peers.faulty)} first; {', '.join(names)} need not be the cause",
-        )
-    return peers.names
-
-
 class RunSmokeTests:
-    """Ensure that each node has run a pod that passed every check, and stays Ready."""
+    """Ensure that each node has run a pod that passed every check that can run, and stays Ready."""
 
     title = "Run smoke tests"
     commits = ""
@@ -86,8 +128,7 @@ class RunSmokeTests:
         names = [host.name for host in hosts]
         masters = [master.name for master in context.cluster.masters]
         existing = candidates(context.kube, names, masters)
-        peers = peers_for(context, names, existing, last=masters, hosts=context.cluster.hosts())
-        failures = run_smoke_tests(context, names, peers, context.cluster.settings.verify_image)
+        failures = run_smoke_tests(context, names, existing, masters, context.cluster.hosts())
         failures |= readiness.wait_until_stable(context, [name for name in names if name not in failures])
         return {
             host.name: failures[host.name] + failing_units(context, host) for host in hosts if host.name in failures

@@ -65,6 +65,10 @@ def test_the_unit_starts_the_server_with_the_given_options(written: Path, tmp_pa
     assert argv[13:] == ["--metrics-listen", "127.0.0.1:8087", "--timeout", "10m", "--delete-emptydir-data"]
 
 
+def test_the_unit_allows_untested_nodes_on_request(tmp_path: Path) -> None:
+    assert " --allow-untested" in service_unit(tmp_path, PLAIN._replace(allow_untested=True)).text
+
+
 def test_writable_paths_exist_and_are_in_the_unit(written: Path, tmp_path: Path) -> None:
     found = re.findall(r"^ReadWritePaths=(.+)$", written.read_text(), re.MULTILINE)
     assert found == ["/inv", f"{tmp_path}/state", f"{tmp_path}/cache"]

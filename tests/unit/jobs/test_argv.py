@@ -28,6 +28,18 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
         {"do": "add-node", "hosts": ["n1", "n2"], "keep_going": True},
         "add-node n1 n2 --keep-going --cluster prod --yes --output json",
     ),
+    "add-node untested": (
+        {"do": "add-node", "hosts": ["n1"], "allow_untested": True},
+        "add-node n1 --allow-untested --cluster prod --yes --output json",
+    ),
+    "scale untested": (
+        {"do": "scale", "workers": 3, "allow_untested": True},
+        "scale --workers 3 --partial-shrink --allow-untested --cluster prod --yes --output json",
+    ),
+    "repair untested": (
+        {"do": "repair", "allow_untested": True},
+        "repair --allow-untested --cluster prod --yes --output json",
+    ),
     "remove": (
         {"do": "remove-node", "hosts": ["n1"], "delete_emptydir_data": True},
         "remove-node n1 --delete-emptydir-data --cluster prod --yes --output json",

@@ -55,9 +55,8 @@ def test_another_node_is_found_where_the_first_three_do_not_answer(fakes: Fakes)
 
 def test_where_no_other_node_answers_the_new_one_is_not_blamed(fakes: Fakes) -> None:
     fakes.kube.kubelet_fails = lambda node: "" if node == "n9" else TLS
-    with pytest.raises(ScalerError, match="cannot be verified with any other node") as raised:
-        STEP.apply(fakes.context, fakes.hosts)
-    assert raised.value.hint.startswith("repair old1")
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.context.untested == {"n9": naming("reaches-old-node", "scaler verify n9")}
 
 
 def test_a_kubeconfig_without_access_to_kubelets_excludes_no_peer(fakes: Fakes) -> None:
@@ -66,13 +65,21 @@ def test_a_kubeconfig_without_access_to_kubelets_excludes_no_peer(fakes: Fakes) 
     assert fakes.context.warnings == []
 
 
-def test_the_next_peer_is_used_if_exec_fails_on_one(fakes: Fakes) -> None:
+@pytest.mark.parametrize("count", [1, 3, 5])
+def test_the_next_peer_is_used_if_exec_fails_on_one(fakes: Fakes, count: int) -> None:
     answer = fakes.kube.pod_answers
 
     def broken(node: str, script: str) -> str:
-        if node == "old1":
+        if node in ["old1", "old2", "old3", "old4", "m1"][:count]:
             raise ScalerError("container runtime is down")
         return answer(node, script)
 
     fakes.kube.pod_answers = broken
     assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert bool(fakes.context.untested) == (count == 5)
+
+
+def test_a_node_under_pressure_is_the_last_choice(fakes: Fakes) -> None:
+    fakes.kube.of("Node")["old1"]["status"]["conditions"].append({"type": "DiskPressure", "status": "True"})
+    STEP.apply(fakes.context, fakes.hosts)
+    assert peers(fakes) == {"old2", "old3", "old4"}

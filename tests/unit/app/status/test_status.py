@@ -233,6 +233,13 @@ def test_reports_alarms_and_a_full_database(plane: FakeControlPlane) -> None:
     assert "etcd: the database of m1 takes 90% of its quota" in messages(seen)
 
 
+def test_a_full_etcd_gets_complete_commands(plane: FakeControlPlane) -> None:
+    plane.etcd.alarms = (Alarm.model_validate({"memberID": 2, "alarm": 1}),)
+    (advice,) = (each.next for each in problems(collect(plane)) if "alarm NOSPACE" in each.message)
+    verbs = ("compact", "defrag", "alarm disarm")
+    assert advice.splitlines()[1:] == [naming("etcdctl", "--cacert", "--cert", "--key", verb) for verb in verbs]
+
+
 def test_a_learner_is_a_difference(plane: FakeControlPlane) -> None:
     plane.etcd.add_learner("https://10.0.0.9:2380")
     assert "sets differ: 1 learners in etcd" in messages(collect(plane))

@@ -179,6 +179,14 @@ def test_tests_that_cannot_run_are_a_partial_result_and_terminate_nothing() -> N
     assert rig.cloud.machines == ["web-1", "web-2", "web-3"]
 
 
+def test_nodes_that_may_stay_untested_are_named_for_later() -> None:
+    rig = Rig()
+    rig.kube.refuse = lambda request: "denied by policy" if request[:2] == ("create", "Pod") else None
+    plan = rig.plan(3, rollback=True).model_copy(update={"allow_untested": True})
+    data = pool_outcome.data(plan, rig.run(plan))
+    assert (data["failed"], list(data["later"])) == ({}, ["web-3"])
+
+
 def test_a_pool_without_nodes_is_not_tested() -> None:
     rig = Rig(0)
     plan = recipes.create("prod", WEB, PoolSpec(name="web", size=0), there=rig.cloud.web, verify=True)

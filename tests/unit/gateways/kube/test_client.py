@@ -19,7 +19,7 @@ from scaler.gateways.kube import (
     inspect,
     resources,
 )
-from scaler.gateways.kube.errors import from_response
+from scaler.gateways.kube.errors import EtcdFullError, from_response
 from scaler.gateways.kube.streams import Channels
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube, Status
@@ -45,7 +45,7 @@ def channels(*messages: tuple[int, bytes]) -> Channels:
         (Status(500, "", "etcdserver: request timed out"), UnreachableError),
         (Status(500, "", "etcdserver: leader changed"), UnreachableError),
         (Status(500, "InternalError", 'failed calling webhook "x.io": connection refused'), WebhookError),
-        (Status(500, "InternalError", "etcdserver: mvcc: database space exceeded"), KubeError),
+        (Status(500, "InternalError", "etcdserver: mvcc: database space exceeded"), EtcdFullError),
         (Status(401, "Unauthorized", "Unauthorized"), UnauthorizedError),
     ],
 )

@@ -4,8 +4,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.errors import ScalerError, UnreachableError
+from scaler.errors import ScalerError
 from scaler.gateways.kube import KubeError, nodes
+from scaler.steps.context import UntestedError
 from scaler.steps.workers import readiness
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from scaler.verify.objects import verification_namespace
@@ -127,7 +128,9 @@ def test_a_check_without_a_result_has_failed(fakes: Fakes) -> None:
 
 def test_the_connection_from_an_existing_node_is_a_check_of_the_new_one(fakes: Fakes) -> None:
     fakes.kube.pod_answers = lambda node, script: (
-        all_well(node, script).replace("\t0\t", "\t1\tnothing came") if node == "old1" else all_well(node, script)
+        all_well(node, script).replace("\t0\t", "\t1\tnothing came")
+        if "reached-from" in script and "the pod on n" in script
+        else all_well(node, script)
     )
     failures = STEP.apply(fakes.context, fakes.hosts)
     assert failures == dict.fromkeys(["n1", "n2"], "reached-from-old-node: nothing came")
@@ -175,11 +178,12 @@ def test_an_existing_node_that_is_not_ready_is_not_used(fakes: Fakes) -> None:
     assert "old1" not in {pod["spec"]["nodeName"] for pod in pods(fakes)}
 
 
-def test_the_smoke_tests_fail_without_an_existing_node_that_runs_pods(fakes: Fakes) -> None:
+def test_checks_are_left_for_later_without_an_existing_node_that_runs_pods(fakes: Fakes) -> None:
     fakes.kube.pod_starts = lambda node: node in {"n1", "n2"}
     fail_image_pulls(fakes)
-    with pytest.raises(ScalerError, match=r"other node.*old1: Failed: no such image"):
-        STEP.apply(fakes.context, fakes.hosts)
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.context.untested.keys() == {"n1", "n2"}
+    assert naming("old1", "no such image") in fakes.context.warnings
     assert namespaces(fakes) == set()
 
 
@@ -210,7 +214,7 @@ def test_an_api_that_becomes_unreachable_is_reported(fakes: Fakes) -> None:
         return None
 
     fakes.kube.refuse = goes_away
-    with pytest.raises(UnreachableError, match="connection refused"):
+    with pytest.raises(UntestedError, match="connection refused"):
         STEP.apply(fakes.context, fakes.hosts)
 
 

@@ -1,0 +1,122 @@
+"""Find out whose fault a failed smoke test of the network is: a connection has two ends."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.gateways.parallel import run_each
+from scaler.gateways.timeouts import scaled_int
+from scaler.verify import checks
+from scaler.verify.checks import ShellCheck
+from scaler.verify.peers import PEERS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from scaler.model.verification import NodeResult, Result
+    from scaler.verify.verification import Verification
+
+BETWEEN_NODES = ("reached-from-old-node", "reaches-old-node")
+_SERVICE = "service-answers"
+# Each node holds two connections to the API server for each peer.
+_AT_ONCE = 6
+# A third party for two nodes that do not reach each other.
+_API = ShellCheck(
+    "reaches-api",
+    "node",
+    lambda _: f"nc -w {scaled_int(3)} $KUBERNETES_SERVICE_HOST $KUBERNETES_SERVICE_PORT </dev/null",
+)
+
+
+def is_in_doubt(result: NodeResult) -> bool:
+    """Return whether the result may be better with another peer."""
+    open_checks = {each.check for each in result.checks if each.outcome in {"failed", "not run"}}
+    return bool(result.peers and open_checks) and open_checks <= {*BETWEEN_NODES, _SERVICE}
+
+
+def recheck(verification: Verification, results: Sequence[NodeResult], peers: Sequence[str]) -> list[NodeResult]:
+    """Repeat the checks that are in doubt with each of ``peers``; a check stays failed only by its node's fault."""
+    by_node = {result.node: result for result in results}
+    doubted = [result.node for result in results if is_in_doubt(result)]
+    running = verification.start(list(by_node), peers, every_peer=True)
+    old = [name for name in peers if name in running][: 2 * PEERS]
+    new = sorted((name for name in by_node if name in running), key=doubted.__contains__)
+    network = _Network(verification, old or new[: 2 * PEERS], new[:PEERS])
+    judged = run_each(set(doubted) & set(new), lambda name: network.judge(by_node[name]), at_once=_AT_ONCE)
+    by_node |= {name: result for name, result in judged.items() if not isinstance(result, ScalerError)}
+    # The Service also leads to the pods on faulty nodes, until these pods are deleted.
+    again = [name for name in new if [each.check for each in by_node[name].failed] == [_SERVICE]]
+    sound = {*again, *(peer for name in again for peer in by_node[name].peers)}
+    if again and (others := [name for name in running if name not in sound]):
+        verification.delete_pods(others)
+        for name, answer in run_each(again, lambda name: verification.run_line(_line(_SERVICE), name, name)).items():
+            if not isinstance(answer, ScalerError):
+                by_node[name] = _with(by_node[name], [answer])
+    return list(by_node.values())
+
+
+class _Network:
+    """The connections of nodes to their ``partners``; the ``new`` nodes can show that a partner works, too."""
+
+    def __init__(self, verification: Verification, partners: Sequence[str], new: Sequence[str]) -> None:
+        self._verification, self._partners, self._new = verification, partners, new
+
+    def judge(self, result: NodeResult) -> NodeResult:
+        """Return ``result`` with the checks between nodes as passed, failed or not run."""
+        name, unusable = result.node, self._verification.unusable
+        links = self._connect(name, self._partners)
+        reached = next((peer for peer, link in links.items() if _passed(link)), "")
+        if not links:
+            # This raises if it is the node itself on which no check runs any more.
+            self._verification.run_line(_line("exec-answers"), name, name)
+        if links and not reached and self._is_faulty(name, list(links)):
+            return _with(result, next(iter(links.values())))
+        for peer, link in links.items():
+            if not _passed(link) and peer not in self._new:
+                unusable[peer] = f"its pod network fails: {next(x.reason for x in link if x.outcome != 'passed')}"
+        why = "no other node has a pod network that is known to work"
+        result = _with(result, links[reached]) if reached else _without_peers(result, why)
+        return result.model_copy(update={"peers": (reached,) if reached else ()})
+
+    def _is_faulty(self, name: str, peers: Sequence[str]) -> bool:
+        """Return whether it is the fault of ``name`` that it has a connection to none of ``peers``."""
+        others = [each for each in dict.fromkeys([*peers, *self._new]) if each != name]
+
+        def works(peer: str) -> bool:
+            return any(map(_passed, self._connect(peer, others[others.index(peer) :]).values()))
+
+        if True in run_each(peers, works).values():
+            return True
+        api = run_each([name, *peers], lambda each: _passed([self._verification.run_line(_API, each, each)]))
+        own, theirs = api.pop(name) is True, True in api.values()
+        # Peers that do not reach each other have a fault of their own. Against a single peer there is no evidence.
+        return theirs if own != theirs else len(peers) == 1
+
+    def _connect(self, name: str, peers: Iterable[str]) -> dict[str, list[Result]]:
+        """Return the results of both directions, for each of the other ``peers`` on which the checks run."""
+
+        def both(peer: str) -> list[Result]:
+            found = run_each(BETWEEN_NODES, lambda check: self._verification.run_line(_line(check), name, peer))
+            return [each for each in found.values() if not isinstance(each, ScalerError)]
+
+        links = run_each((peer for peer in peers if peer != name), both)
+        return {peer: x for peer, x in links.items() if isinstance(x, list) and len(x) == len(BETWEEN_NODES)}
+
+
+def _without_peers(result: NodeResult, why: str) -> NodeResult:
+    """Return ``result`` with the checks between nodes as not run."""
+    update = {"outcome": "not run", "reason": why}
+    return _with(result, [each.model_copy(update=update) for each in result.checks if each.check in BETWEEN_NODES])
+
+
+def _with(result: NodeResult, newer: Iterable[Result]) -> NodeResult:
+    return result.model_copy(update={"checks": tuple({each.check: each for each in (*result.checks, *newer)}.values())})
+
+
+def _passed(results: Iterable[Result]) -> bool:
+    return all(each.outcome == "passed" for each in results)
+
+
+def _line(name: str) -> ShellCheck:
+    return next(each for each in checks.checks() if isinstance(each, ShellCheck) and each.name == name)

@@ -1,0 +1,116 @@
+"""A node joins a cluster that is full, partly broken, or creates no test pods."""
+
+from __future__ import annotations
+
+import json
+from contextlib import contextmanager, nullcontext
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.app.session import read_cluster
+from scaler.lab.tools import wait_until
+from tests.lab.test_master_faults import disarm, etcd_configured
+from tests.messages import naming
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from tests.lab.conftest import Cluster
+
+pytestmark = pytest.mark.lab
+
+
+@contextmanager
+def existing(cluster: Cluster, *objects: dict[str, Any]) -> Iterator[None]:
+    text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+    cluster.kubectl("create", "-f", "-", stdin=text)
+    try:
+        yield
+    finally:
+        cluster.kubectl("delete", "-f", "-", stdin=text)
+
+
+def filler(cluster: Cluster, node: str) -> dict[str, Any]:
+    """Return a pod that requests all the CPU that ``node`` has left."""
+
+    def milli(cpu: str) -> int:
+        return int(cpu[:-1]) if cpu.endswith("m") else 1000 * int(cpu)
+
+    on_node = f"--field-selector=spec.nodeName={node},status.phase!=Failed,status.phase!=Succeeded"
+    used = cluster.kubectl("get", "pods", "-A", on_node, "-o=jsonpath={..spec.containers[*].resources.requests.cpu}")
+    left = milli(cluster.nodes()[node]["status"]["allocatable"]["cpu"]) - sum(map(milli, used.split()))
+    image = read_cluster(cluster.where.name).settings.verify_image
+    main = {
+        "name": "main",
+        "image": image,
+        "command": ["sleep", "3600"],
+        "resources": {"requests": {"cpu": f"{left}m"}},
+    }
+    spec = {"nodeName": node, "containers": [main], "terminationGracePeriodSeconds": 1}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"filler-{node}"}, "spec": spec}
+
+
+def test_a_full_cluster_gets_another_node(cluster: Cluster) -> None:
+    cluster.have_workers()
+    with existing(cluster, filler(cluster, "m1")):
+        cluster.kubectl("wait", "--for=condition=Ready", "pod/filler-m1", "--timeout=60s")
+        code, envelope = cluster.add("n1")
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
+    assert envelope["data"]["later"] == {"n1": naming("reaches-old-node", "scaler verify n1")}
+    assert naming("m1", "OutOfcpu") in envelope["data"]["warnings"]
+    assert not cluster.nodes()["n1"]["spec"].get("unschedulable")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("master_is_full", [False, True])
+def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster, *, master_is_full: bool) -> None:
+    cluster.have_workers("n1")
+    rule = ["FORWARD", "-t", "mangle", "-j", "DROP"]
+    cluster.hosts["n1"].exec(["iptables", "-I", *rule])
+    try:
+        with existing(cluster, filler(cluster, "m1")) if master_is_full else nullcontext():
+            code, envelope = cluster.add("n2")
+    finally:
+        cluster.hosts["n1"].exec(["iptables", "-D", *rule])
+    assert (code, "n2" in envelope["data"]["later"]) == (0, master_is_full), envelope
+    assert naming("n1", "network") in envelope["data"]["warnings"]
+
+
+@pytest.mark.long
+def test_a_node_joins_untested_while_a_webhook_waits_for_one(cluster: Cluster) -> None:
+    cluster.have_workers()
+    hook = {
+        "name": "policy.example.com",
+        "clientConfig": {"service": {"namespace": "kube-system", "name": "policy"}},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}],
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    with existing(cluster, {**kind, "metadata": {"name": "policy"}, "webhooks": [hook]}):
+        code, envelope = cluster.add("n1")
+        assert (code, envelope["error"]["hint"]) == (4, naming("verify_pods.namespace", "--allow-untested"))
+        code, envelope = cluster.add("n1", "--allow-untested")
+    assert (code, envelope["data"]["later"]) == (0, {"n1": naming("webhook", "scaler verify n1")}), envelope
+    assert cluster.scaler("verify", "n1", "--checks", "join", "--cluster", cluster.where.name).status == 0
+
+
+@pytest.mark.long
+def test_the_commands_of_status_free_a_full_etcd(cluster: Cluster) -> None:
+    cluster.have_workers("n1")
+
+    def status() -> str:
+        return cluster.scaler("status", "--cluster", cluster.where.name).out
+
+    try:
+        # The alarm outlasts the small quota.
+        with etcd_configured(cluster.hosts["m1"], "ETCD_QUOTA_BACKEND_BYTES=100000"):
+            wait_until(lambda: "alarm NOSPACE" in status(), "etcd raises the alarm", timeout=60)
+        code, envelope = cluster.add("n2")
+        assert (code, envelope["error"]["hint"]) == (4, naming("etcd is full", "scaler status")), envelope
+        cluster.hosts["m1"].exec(["sh", "-ec", "\n".join(line for line in status().splitlines() if "--cacert" in line)])
+        assert "NOSPACE" not in status()
+    finally:
+        disarm(cluster)
+    assert cluster.add("n2")[0] == 0
