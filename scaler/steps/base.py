@@ -214,4 +214,3 @@ def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:
                 context.warn(f"{name}: {notice}")
             if stays := task.get("stays"):
                 context.measures.setdefault("left_on_hosts", {})[name] = stays
-                context.say(f"{name} keeps {'; '.join(stays)}")

@@ -75,6 +75,9 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {two_voters:.1f} s")
     if "sets" in outcome.measures:
         _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
+    if left := outcome.measures.get("left_on_hosts"):
+        kept = by_host((name, f"note: {name} keeps {'; '.join(what)}") for name, what in left.items())
+        paragraph(out(), shown(kept, verbose=verbose), "")
     warnings = by_named_host((f"warning: {each}" for each in outcome.warnings), {*outcome.succeeded, *outcome.failed})
     # What is left for later is not folded: each line has work for the operator, and no later command shows it.
     later = [f"later: {name}: {why}" for name, why in outcome.later.items()]

@@ -51,7 +51,8 @@ def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> N
     wanted = planned or preflight.preparations(recheck()).get(host.name)
     if wanted is None:
         return
-    context.say(f"{host.name}: {wanted.text}")
+    if not planned:
+        context.warn(f"{host.name} needs a preparation that was not known before its boot: {wanted.text}")
     result = host_script.read(
         context.ssh, host, "prepare.apply", wanted.model_dump(), _Result, failed="cannot be prepared", timeout=_SECONDS
     )
