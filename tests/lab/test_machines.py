@@ -7,17 +7,21 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.app.session import read_cluster
+from scaler.gateways.local.places import cache_dir
 from scaler.lab import lab, network
+from scaler.lab.vm import image
 from tests.lab.conftest import Cluster, create_hosts, keep_labs
 from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -156,3 +160,21 @@ def test_it_keeps_its_disk_after_a_power_failure_and_is_removed_with_the_lab(clu
     assert shell(cluster, "cat /root/mark") == "kept"
     assert cluster.scaler("lab", "down", "--name", NAME).status == 0
     assert (machine.running, network.exists(machine.lab.link(machine.spec)), machine.lab.root.exists()) == (False,) * 3
+
+
+def test_init_prepares_the_master_and_the_load_balancer(tmp_path: Path) -> None:
+    lab.down(NAME)
+    new = create_hosts(NAME, tmp_path, "--workers=0")
+    # These hosts are containers. They get the package repository of the virtual machines.
+    packages = image.ensure(cache_dir(), "bookworm", print) / "srv/packages"
+    shutil.copytree(packages, new.where.root / "shared", dirs_exist_ok=True)
+    for name, package in {"m1": "iptables", "lb1": "haproxy"}.items():
+        new.hosts[name].exec(["tee", "/etc/apt/sources.list"], stdin="deb [trusted=yes] file:/srv/shared ./\n")
+        new.hosts[name].exec(["apt-get", "-qq", "purge", package])
+    code, response = new.change("init")
+    assert (code, response["error"]["message"]) == (4, naming("lb1", "haproxy", "--prepare"))
+    code, response = new.change("init", "--prepare")
+    assert code == 0, response
+    prepared = response["data"]["plan"]["steps"][0]["preparations"]
+    assert {name: each["packages"] for name, each in prepared.items()} == {"m1": ["iptables"], "lb1": ["haproxy"]}
+    assert new.hosts["lb1"].exec(["systemctl", "is-enabled", "haproxy"]).out.strip() == "enabled"
