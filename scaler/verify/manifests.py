@@ -111,9 +111,6 @@ def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, *
     for probe in {"startupProbe", "readinessProbe", "livenessProbe"} & more.keys():
         # The kubelet's default is 1 s.
         result[probe] = {"timeoutSeconds": scaled_int(1), **result[probe]}
-        if "exec" in result[probe]:
-            # Each of these starts runc. Once a second, they would leave a slow node no time for anything else.
-            result[probe]["periodSeconds"] = scaled_int(result[probe]["periodSeconds"])
     if _TMP in script:
         result["volumeMounts"] = [*result.get("volumeMounts", ()), {"name": f"tmp-{name}", "mountPath": _TMP}]
     return result

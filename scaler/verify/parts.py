@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.gateways.timeouts import scaled, scaled_int
+from scaler.gateways.timeouts import scaled_int
 from scaler.verify.checks import HOST_PORT, MAIN_SIZE, PORT, ClusterFeatures
 from scaler.verify.manifests import (
     JsonObject,
@@ -80,11 +80,11 @@ def _host(place: PodPlace) -> list[JsonObject]:
 
 
 def _switchable_container(place: PodPlace, kind: str) -> JsonObject:
-    port, pause = _READINESS_PORTS[kind], f"sleep {scaled(0.3):g}"
+    port = _READINESS_PORTS[kind]
     # The file ``off`` decides, so that a check can change the result of the probe by a command in the container.
     script = (
-        f"trap 'exit 0' TERM; while :; do {_pass_probe(kind, port)}; while [ ! -e /tmp/off ]; do {pause}; done; "
-        f'{_fail_probe(kind)}; while [ -e /tmp/off ]; do {pause}; done; [ "$p" ] && kill $p; wait; done'
+        f"trap 'exit 0' TERM; while :; do {_pass_probe(kind, port)}; while [ ! -e /tmp/off ]; do sleep 0.3; done; "
+        f'{_fail_probe(kind)}; while [ -e /tmp/off ]; do sleep 0.3; done; [ "$p" ] && kill $p; wait; done'
     )
     probe = {**_probe_handler(kind, port), "periodSeconds": 1, "failureThreshold": 1}
     return container(place, kind, script, readinessProbe=probe)
@@ -150,7 +150,7 @@ def _late_startup(place: PodPlace, kind: str) -> JsonObject:
     return container(
         place,
         f"start-{kind}",
-        until_terminated(f"sleep {scaled_int(_LATE_SECONDS)}; {_pass_probe(kind, port)}", status=TERMINATED),
+        until_terminated(f"sleep {_LATE_SECONDS}; {_pass_probe(kind, port)}", status=TERMINATED),
         startupProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": scaled_int(60)},
         # It would kill the container within a second if the startup probe did not delay it.
         livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1, "timeoutSeconds": scaled_int(5)},
