@@ -14,7 +14,6 @@ import typer
 from scaler.cli.options import Cluster, Format
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
-from scaler.gateways.timeouts import Exact
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -137,6 +136,7 @@ def _snapshots(source: _Source, every: float) -> Iterator[StatusView]:
 def _wait(report: Report, source: _Source, seconds: int, every: float) -> StatusView:
     """Return the first healthy snapshot, or the last one after ``seconds``; report each change of what is awaited."""
     from scaler.gateways.clock import wait_while
+    from scaler.gateways.timeouts import Exact
     from scaler.model.durations import as_text
 
     began, checks = source.clock.monotonic(), list[StatusView]()

@@ -103,7 +103,7 @@ def _faults(
     """Yield the faults of one certificate of a path; ``below`` are the certificates from the leaf up to it."""
     title, key = _title(certificate), certificate.public_key()
     if now > (end := certificate.not_valid_after_utc):
-        remedy = f"renew it; on a self-managed cluster: scaler certs renew{' --ca' if below else ''}"
+        remedy = "renew it; on a self-managed cluster: scaler certs renew" + (" --ca" if below else "")
         yield CertificateFault(f"{title} has expired on {end:%F %R} UTC", remedy)
     if now < (start := certificate.not_valid_before_utc):
         yield CertificateFault(f"{title} is not valid before {start:%F %R} UTC", "check the clocks of both machines")

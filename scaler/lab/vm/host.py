@@ -80,7 +80,7 @@ class VirtualMachine(LabMachine):
     def exec(self, argv: Sequence[str], *, stdin: str = "", timeout: float = 300, check: bool = True) -> Completed:
         """Run a program in the machine as root, over SSH."""
         if not self.running:
-            raise LabError(f"{self.name} is switched off", hint=f"scaler lab do on {self.name} --name {self.lab.name}")
+            raise LabError(f"{self.name} is switched off", hint="switch it on first")
         return do([*self.ssh_command, shlex.join(argv)], stdin=stdin, timeout=timeout, check=check)
 
     def _write_environment(self, text: str) -> None:

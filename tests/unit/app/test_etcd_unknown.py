@@ -68,7 +68,8 @@ def test_an_etcd_that_cannot_be_queried_is_unknown_and_no_recovery_is_advised(
     monkeypatch.setattr(plane.etcd, "inspect", fails_with(error))
     refusal = refused(plane.session())
     assert isinstance(refusal, GuardError)
-    assert refusal.message == f"the state of etcd is unknown, cannot remove a member: {error.message}"
+    waited = "waited 30 s (timeout_factor=1)"
+    assert refusal.message == f"the state of etcd is unknown, cannot remove a member: {error.message}; {waited}"
     assert "force-new-cluster" not in refusal.hint
 
 
