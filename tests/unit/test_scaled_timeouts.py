@@ -14,7 +14,11 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).parents[2]
 # These wait for no cluster, or have limits of their own.
-EXEMPT = ("scaler/lab/", "scaler/gateways/local/scaler_process.py")
+EXEMPT = (
+    "scaler/plan/health.py",  # it only prints commands for the operator
+    "scaler/lab/",
+    "scaler/gateways/local/scaler_process.py",
+)
 # The functions that scale their argument.
 GATEWAY = re.compile(
     r"(?!subprocess)(.*\.)?(run|run_program|read|call|_run_on|exec_command|wait_while|converge|retry|within|partial|submit)"

@@ -53,11 +53,11 @@ class ResetHosts(Irreversible):
         lines = list[str]()
         if len(foreign) < len(plan.hosts):
             lines += ["Verify that it is the same machine. Stop its units and containers, unmount, restore its files."]
-        if lines and plan.leaves != "etcd":
-            lines.append("Restore its sysctls. The runtime's images stay, and kernel modules until its next boot.")
         if lines and plan.leaves == "workers":
             kept = "its binaries and images" if plan.to_standby else "what was prefetched"
             lines.append(f"Keep {kept} in {CACHE}, so that it joins again in seconds; no key is kept.")
+        if lines and plan.leaves != "etcd":
+            lines.append("Restore its sysctls. The runtime's images stay, and kernel modules until its next boot.")
         if foreign:
             lines += detach_host.describe(plan, foreign)
         return lines + [f"{name} is permanently lost: {_left_on_lost_host(plan)}." for name in plan.dead]

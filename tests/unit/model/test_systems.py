@@ -24,6 +24,7 @@ PURPOSES = {
     "haproxy",
     "nginx",
     "keepalived",
+    "bird",
     "ca_certificates",
 }
 
