@@ -9,11 +9,14 @@ import subprocess
 import sys
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ruamel.yaml import YAML
 
+from scaler.facts.scripts.common import CERTIFICATE
+from scaler.gateways.trust import find_fault
 from scaler.lab import cgroups
 
 if TYPE_CHECKING:
@@ -75,7 +78,6 @@ def writing(
     settings = {
         "host": host,
         "port": int(port),
-        "ca": base64.b64decode(server["certificate-authority-data"]).decode(),
         "certificate": base64.b64decode(user["client-certificate-data"]).decode(),
         "key": base64.b64decode(user["client-key-data"]).decode(),
         "namespace": "default",
@@ -103,6 +105,9 @@ def writing(
         cgroups.remove(cgroup)
         if out:
             written.figures = json.loads(out)
+            cas = CERTIFICATE.findall(base64.b64decode(server["certificate-authority-data"]).decode())
+            faults = (find_fault([each], cas, host, datetime.now(UTC)) for each in written.figures.pop("certificates"))
+            written.figures["failures"] += [fault.cause for fault in faults if fault]
             found = {
                 **written.figures,
                 **{name: len(written.figures[name]) for name in ("retried", "failures", "lost")},
