@@ -112,8 +112,13 @@ TERMINATED = 7
 def terminated_by_kubelet(pod: Mapping[str, Any] | None) -> set[str]:
     """Return the containers of a pod that were restarted after the kubelet had terminated them."""
     statuses = (pod or {}).get("status", {}).get("containerStatuses", ())
-    ended = {each["name"]: each.get("lastState", {}).get("terminated", {}).get("exitCode") for each in statuses}
-    return {each["name"] for each in statuses if each["restartCount"] and ended[each["name"]] == TERMINATED}
+    ended = {each["name"]: each.get("lastState", {}).get("terminated") for each in statuses if each["restartCount"]}
+    # While a container is slow to start, the garbage collector may delete the previous one, and with it the exit code.
+    return {
+        name
+        for name, last in ended.items()
+        if not last or last.get("reason") == "ContainerStatusUnknown" or last["exitCode"] == TERMINATED
+    }
 
 
 def _probe_handler(kind: str, port: int) -> JsonObject:

@@ -73,8 +73,8 @@ def restarts(cluster: Cluster) -> dict[str, str]:
     return dict(zip(UNITS, counts.split(), strict=True))
 
 
-def assert_verified(cluster: Cluster) -> None:
-    done = cluster.scaler("verify", "n1", "--checks", "network,services,dns", "--cluster", NAME, "--output", "json")
+def assert_verified(cluster: Cluster, *options: str) -> None:
+    done = cluster.scaler("verify", "n1", *options, "--cluster", NAME, "--output", "json")
     assert done.status == 0, done.out
     (node,) = json.loads(done.out)["data"]["nodes"]
     passed = {each["check"] for each in node["checks"] if each["outcome"] == "passed"}
@@ -136,7 +136,7 @@ def test_it_joins_in_another_mode_of_kube_proxy(
     code, response = cluster.add("n1", "--prepare")
     assert (code, response["data"].get("later")) == (0, {}), response
     assert "10.96.0.10" in shell(cluster, rules)
-    assert_verified(cluster)
+    assert_verified(cluster, "--checks", "network,services,dns")
     assert restarts(cluster) == dict.fromkeys(UNITS, "0")
     assert_leaves_no_trace(cluster, fresh_sysctls)
 

@@ -6,6 +6,7 @@ from scaler.gateways.timeouts import Exact, set_factor
 from scaler.model.verify_pods import VerifyPods
 from scaler.verify.checks import ApiCheck, ClusterFeatures
 from scaler.verify.namespace import ScratchNamespace
+from scaler.verify.parts import TERMINATED, terminated_by_kubelet
 from scaler.verify.verification import Verification
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
@@ -28,3 +29,15 @@ def test_waits_are_scaled_up_to_the_users_own_timeout(*, starts: bool, seconds: 
     (result,) = verification.verify(["n1"], [], lambda _: None)
     assert f"{limit} s (timeout_factor=10)" in result.failed[0].reason
     assert clock.monotonic() == pytest.approx(limit, abs=2)
+
+
+def test_a_restart_counts_after_the_previous_container_is_garbage_collected() -> None:
+    containers = {
+        "terminated": (1, {"terminated": {"exitCode": TERMINATED, "reason": "Error"}}),
+        "collected": (1, {}),
+        "unknown": (1, {"terminated": {"exitCode": 137, "reason": "ContainerStatusUnknown"}}),
+        "crashed": (1, {"terminated": {"exitCode": 137, "reason": "OOMKilled"}}),
+        "running": (0, {}),
+    }
+    statuses = [{"name": name, "restartCount": count, "lastState": last} for name, (count, last) in containers.items()]
+    assert terminated_by_kubelet({"status": {"containerStatuses": statuses}}) == {"terminated", "collected", "unknown"}
