@@ -31,9 +31,8 @@ def why_foreign(job: Job, plan: AnyPlan) -> str:
     named = getattr(action, "hosts", ())
     if named and (others := [host.name for host in plan.hosts if host.name not in named]):
         return f"it changes {', '.join(others)}"
-    planned = {name: getattr(plan.drain, name, False) for name in _DRAIN_OPTIONS} | {
-        "allow_untested": plan.allow_untested
-    }
+    planned = {name: getattr(plan.drain, name, False) for name in _DRAIN_OPTIONS}
+    planned["allow_untested"] = plan.allow_untested
     if options := [name for name, value in planned.items() if value > getattr(action, name, False)]:
         return f"it has {', '.join(options)}"
     if isinstance(plan, PoolPlan) and plan.change == "scale" and plan.wants.size != getattr(action, "to", None):

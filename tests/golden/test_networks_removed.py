@@ -38,6 +38,7 @@ NETWORKS = """
     ip route add blackhole 10.244.1.0/26 proto bird
     ip address add 10.244.3.3/32 dev eth0
     ipset create cali40all-ipam-pools hash:net
+    ipset create KUBE-6-CLUSTER-IP hash:ip,port family inet6
     nft add table ip calico
 """
 SHOW = "ip -brief link; ip -brief -4 address; ip -4 route show table all; ipset list -name; nft list tables"

@@ -1,4 +1,4 @@
-"""Runs that the release 6564a39 left unfinished are rolled back and resumed, on hosts that it installed."""
+"""Runs that a release left unfinished are rolled back and resumed, on hosts that it installed."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "released"
-RELEASE = "6564a39"
+RELEASES = ("6564a39", "4fe46c8")
 
 
-@pytest.fixture(scope="module")
-def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+@pytest.fixture(scope="module", params=RELEASES)
+def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The files of the release, from the repository's history."""
-    directory = tmp_path_factory.mktemp(RELEASE)
+    directory = tmp_path_factory.mktemp(request.param)
     archive = str(directory / "release.tar")
-    run(["git", "-C", str(Path(__file__).parents[2]), "archive", "--output", archive, RELEASE])
+    run(["git", "-C", str(Path(__file__).parents[2]), "archive", "--output", archive, request.param])
     run(["tar", "-xf", archive, "-C", str(directory)])
     return directory
 
@@ -40,7 +40,7 @@ def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def cluster(release: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     lab.down(NAME)
     try:
-        cluster = create_hosts(NAME, tmp_path_factory.mktemp("state"), "--masters", "2", "--workers", "1")
+        cluster = create_hosts(NAME, tmp_path_factory.mktemp("state"), "--masters", "3", "--workers", "1")
         with start(cluster, release, "init") as process:
             output, _ = process.communicate()
         assert process.returncode == 0, output
@@ -95,3 +95,14 @@ def test_a_run_of_the_release_is_resumed(cluster: Cluster, release: Path, step: 
     assert unfinished(cluster) == []
     status = cluster.scaler("status", "--cluster", NAME)
     assert status.status == 0, status.out + status.err
+
+
+def test_a_master_joins_hosts_of_the_release_and_restarts_no_etcd_and_no_node(cluster: Cluster) -> None:
+    def processes() -> list[str]:
+        argv = ["pidof", "etcd", "kubelet", "containerd", "kube-proxy"]
+        return [cluster.hosts[name].exec(argv).out for name in ("m1", "m2", "n1")]
+
+    before = processes()
+    code, envelope = cluster.change("add-master", "m3")
+    assert code == 0, envelope
+    assert processes() == before

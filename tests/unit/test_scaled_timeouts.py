@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.gateways.timeouts import Exact, scaled, set_factor
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -70,3 +72,8 @@ def test_all_timeouts_are_scaled() -> None:
 )
 def test_a_forgotten_timeout_is_found(source: str) -> None:
     assert len(list(mistakes(source))) == 1
+
+
+def test_a_timeout_is_scaled_once_and_one_of_the_user_is_not() -> None:
+    set_factor(2.5)
+    assert [scaled(60), scaled(scaled(60)), scaled(Exact(60))] == [150.0, 150.0, 60.0]

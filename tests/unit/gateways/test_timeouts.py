@@ -11,7 +11,7 @@ import pytest
 
 from scaler.app.session import read_any
 from scaler.errors import InputError, UnreachableError
-from scaler.gateways import ssh, timeouts
+from scaler.gateways import ssh
 from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import Kube
@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(autouse=True)
-def _ten_times(_default_timeouts: None) -> None:
-    timeouts.set_factor(10)
+def _ten_times(tmp_path: Path) -> None:
+    read_example(tmp_path / "ten", "10")
 
 
 @pytest.fixture
@@ -64,9 +64,9 @@ def waited(timeout: float) -> float:
 
 
 @pytest.mark.parametrize("name", ["example", "example-cloud"])
-def test_the_inventory_scales_built_in_timeouts_once(tmp_path: Path, name: str) -> None:
+def test_the_inventory_scales_built_in_timeouts(tmp_path: Path, name: str) -> None:
     read_example(tmp_path, "2.5", name)
-    assert [waited(60), waited(timeouts.scaled(60)), waited(timeouts.Exact(60))] == [150, 150, 60]
+    assert waited(60) == 150
 
 
 def test_the_environment_replaces_the_inventory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -81,7 +81,7 @@ def test_a_wrong_factor_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         read_example(tmp_path, factor)
     monkeypatch.setenv("SCALER_TIMEOUT_FACTOR", factor)
     with pytest.raises(InputError, match="SCALER_TIMEOUT_FACTOR"):
-        timeouts.set_factor()
+        read_example(tmp_path / "valid", "2")
 
 
 def test_a_step_reports_the_limit_that_applied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 import yaml
 
-from scaler import assets
-from scaler.preflight import examine, kernel, preparations
+from scaler import assets, preflight
+from scaler.preflight import examine, kernel
 from tests.messages import naming
 from tests.unit.examples import N1, cluster, settings
 from tests.unit.preflight.test_preflight import subject
@@ -82,7 +82,7 @@ def test_a_refusal_names_prepare_which_turns_it_into_a_preparation(changes: dict
     refused = [each.message for each in examine(subject(**changes)) if not each.warning]
     assert refused == [naming("--prepare", "prepare_hosts: true")]
     found = examine(subject(**changes), prepare=True)
-    assert (all(each.warning for each in found), preparations(found)["n1"].text) == (True, text)
+    assert (all(each.warning for each in found), preflight.preparations(found)["n1"].text) == (True, text)
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_a_refusal_names_prepare_which_turns_it_into_a_preparation(changes: dict
     ],
 )
 def test_unknown_systems_and_swap_that_must_stay_are_not_prepared(changes: dict[str, Any]) -> None:
-    assert preparations(examine(subject(**changes), prepare=True)) == {}
+    assert preflight.preparations(examine(subject(**changes), prepare=True)) == {}
 
 
 def test_ufw_gets_commands_of_ufw() -> None:
