@@ -10,6 +10,7 @@ from pydantic import AwareDatetime, ValidationError
 
 from scaler.gateways import trust
 from scaler.model.base import Value
+from scaler.model.tls_errors import refusal_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -31,7 +32,7 @@ class _Report(Value):
     def verdict(self) -> str:
         # By the host's clock, as its kubelet will.
         fault = trust.find_fault(self.chain, self.cas, self.name, self.time)
-        return f"certificate verify failed: {fault.cause}; {fault.remedy}" if fault else ""
+        return refusal_text(*fault) if fault else ""
 
 
 def run_with_verdicts(run: Callable[[Mapping[str, str]], SshResult]) -> SshResult:

@@ -11,6 +11,7 @@ from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import MemberState
+from scaler.model.tls_errors import split_remedy
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.quorum import quorum, tolerance
 
@@ -135,16 +136,14 @@ def _masters(status: Status) -> Iterator[Problem]:
             "expired: scaler certs renew",
         )
     if not status.api:
-        yield Problem(
-            message=f"the API does not answer through {status.endpoint}: {status.api_why}",
-            next="see which load balancer has a master that is up, and which master is ready",
-        )
+        advice = "see which load balancer has a master that is up, and which master is ready"
+        why, advice = split_remedy(status.api_why, advice)
+        yield Problem(message=f"the API does not answer through {status.endpoint}: {why}", next=advice)
     for master in status.masters:
         if master.ready is False:
-            yield Problem(
-                message=f"master {master.name}: its API server is not ready: {master.why}",
-                next=f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}",
-            )
+            advice = f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}"
+            why, advice = split_remedy(master.why, advice)
+            yield Problem(message=f"master {master.name}: its API server is not ready: {why}", next=advice)
         elif master.no_answer:
             yield Problem(
                 message=f"master {master.name}: no answer from its API server: {master.why}",

@@ -5,12 +5,15 @@ from __future__ import annotations
 import ipaddress
 from typing import TYPE_CHECKING
 
+from scaler.model.tls_errors import split_remedy
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from scaler.model.inventory import Settings
+
+_NETWORK = "check routes and firewalls from there"
 
 
 def _check_routes(subject: NewHost) -> Iterator[Violation]:
@@ -52,9 +55,7 @@ def _check_reach(subject: NewHost) -> Iterator[Violation]:
     direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint]
     for reach in subject.facts.reach:
         if reach.endpoint == endpoint and reach.error:
-            yield Violation(
-                f"cannot reach the API through {endpoint}: {reach.error}", "check routes and firewalls from there"
-            )
+            yield Violation(*split_remedy(f"cannot reach the API through {endpoint}: {reach.error}", _NETWORK))
     for each in subject.facts.proxied:
         effect = f"that fails: {each.error}" if each.error else "the node would depend on it"
         yield Violation(
@@ -63,8 +64,10 @@ def _check_reach(subject: NewHost) -> Iterator[Violation]:
             warning=not each.error,
         )
     if direct and all(reach.error for reach in direct):
-        errors = "; ".join(f"{reach.endpoint}: {reach.error}" for reach in direct)
-        yield Violation(f"cannot reach any master directly: {errors}", "check routes and firewalls from there")
+        remedies = dict(split_remedy(f"{reach.endpoint}: {reach.error}", _NETWORK) for reach in direct)
+        yield Violation(
+            f"cannot reach any master directly: {'; '.join(remedies)}", "; ".join(dict.fromkeys(remedies.values()))
+        )
 
 
 CHECKS = [Check("routes", _check_routes, of_nodes=True), Check("reach", _check_reach, of_nodes=True)]

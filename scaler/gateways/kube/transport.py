@@ -14,6 +14,7 @@ import httpx2 as httpx
 from scaler.errors import UnreachableError
 from scaler.gateways import trust
 from scaler.gateways.kube.errors import SilentServerError
+from scaler.model.tls_errors import refusal_text
 
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 
@@ -24,7 +25,7 @@ class UntrustedServerError(SilentServerError):
     def __init__(self, address: str, fault: trust.CertificateFault) -> None:
         cause = f"{address}: certificate verify failed: {fault.cause}"
         UnreachableError.__init__(self, f"the API server is not trusted: {cause}", hint=fault.remedy)
-        self.why = f"{cause}; {fault.remedy}"
+        self.why = f"{address}: {refusal_text(*fault)}"
 
 
 class ClientTls:

@@ -8,6 +8,8 @@ import pytest
 
 from scaler.app.status import collect
 from scaler.gateways.kube import resources
+from scaler.gateways.kube.transport import UntrustedServerError
+from scaler.gateways.trust import CertificateFault
 from scaler.model.status import RunSnapshot
 from scaler.plan.health import problems
 from tests.fakes.control_plane import FakeControlPlane
@@ -158,3 +160,13 @@ def test_missing_backends_and_etcd_servers_get_the_complete_command(plane: FakeC
     status = collect(plane.session())
     assert advice(status, "backends of lb2 lacks") == "repair it: scaler add-master m2 m3"
     assert advice(status, "etcd list of m1 lacks") == "repair it: scaler add-master m1"
+
+
+def test_a_refused_certificate_gets_its_own_remedy(tmp_path: Path) -> None:
+    why = UntrustedServerError("m1:6443", CertificateFault("it has expired", "renew it; run: scaler certs renew")).why
+    status = collect(FakeControlPlane(tmp_path, masters=1).session())
+    masters = tuple(each.model_copy(update={"ready": False, "why": why}) for each in status.masters)
+    found = problems(status.model_copy(update={"api": False, "api_why": why, "masters": masters}))
+    assert [each.next for each in found if each.message.endswith("expired")] == [
+        "renew it; run: scaler certs renew"
+    ] * 2

@@ -36,7 +36,8 @@ def test_modules_that_scaler_loads_need_not_be_loaded() -> None:
 
 def test_the_role_loads_the_modules_that_preflight_expects() -> None:
     defaults = yaml.safe_load((assets.PLAYBOOKS / "roles/host/defaults/main.yml").read_text())
-    assert defaults["host_modules"] == ["overlay", "br_netfilter", "nf_conntrack"] == kernel.HOST_MODULES
+    assert defaults["host_modules"] == ["overlay", "br_netfilter", "nf_conntrack"]
+    assert defaults["host_modules"] == kernel.HOST_MODULES
 
 
 @pytest.mark.parametrize(

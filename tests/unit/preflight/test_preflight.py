@@ -344,3 +344,9 @@ def test_a_package_is_called_as_the_hosts_system_calls_it() -> None:
 def test_a_system_that_is_called_by_its_name_is_no_finding() -> None:
     rhel = N1.model_copy(update={"variables": {"operating_system": "rhel"}})
     assert examine(subject(os_id="rocky", os_version="9.4", host=rhel)) == []
+
+
+def test_a_refused_certificate_is_not_blamed_on_firewalls() -> None:
+    error = "certificate verify failed: it has expired; remedy: renew it"
+    reach = [{"endpoint": f"192.0.2.{number}:6443", "error": error} for number in (10, 11, 12)]
+    assert [each.remedy for each in examine(subject(reach=reach)) if each.check == "reach"] == ["renew it"] * 2
