@@ -46,7 +46,8 @@ class Here:
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.bind(str(path))
         self._socket.listen()
-        threading.Thread(target=self._serve, daemon=True).start()
+        self._thread = threading.Thread(target=self._serve, daemon=True)
+        self._thread.start()
 
     def _serve(self) -> None:
         while True:
@@ -60,6 +61,9 @@ class Here:
                 talk.sendall(self._answers.get(line, "\n").encode())
 
     def close(self) -> None:
+        # close() alone does not end accept(), which could then take a connection of the next socket with this number.
+        self._socket.shutdown(socket.SHUT_RDWR)
+        self._thread.join()
         self._socket.close()
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
