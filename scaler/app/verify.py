@@ -30,7 +30,7 @@ from scaler.verify import checks
 from scaler.verify import facts as verification_facts
 from scaler.verify.namespace import HOLDER_ANNOTATION, ScratchNamespace
 from scaler.verify.peers import PEERS, Peers, choose_peers
-from scaler.verify.verification import Verification, reasons
+from scaler.verify.verification import NO_PEER, Verification, reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -125,7 +125,10 @@ def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[
             if batch is not batches[-1]:
                 verification.end(batch)
     report.results.sort(key=lambda result: names.index(result.node))
-    if skipped := sorted({each.check for node in report.results for each in node.checks if each.outcome == "not run"}):
+    for name, why in verification.unusable.items():
+        _warn(report, progress, f"node {name} cannot take part in the tests: {why}")
+    not_run = [each for node in report.results for each in node.checks if each.outcome == "not run"]
+    if skipped := sorted({each.check for each in not_run if each.reason != NO_PEER}):
         _warn(report, progress, f"not run, since the cluster refuses what they need: {', '.join(skipped)}")
     report.seconds = round(clock.monotonic() - began, 2)
     return report
@@ -138,6 +141,11 @@ def error(report: Verified) -> ScalerError | None:
         return PreflightError(
             f"{len(report.failed)} of {len(report.results)} nodes failed{text}",
             hint=f"see {assets.page('reference/join-checks.md')}; repeat one check: scaler verify NODE --checks NAME",
+        )
+    if alone := [node.node for node in report.results if any(each.reason == NO_PEER for each in node.checks)]:
+        return ScalerError(
+            f"no check failed, but {NO_PEER}",
+            hint=f"make room on another node, or repair one; then: scaler verify {' '.join(alone)}",
         )
     if report.left:
         return ScalerError(

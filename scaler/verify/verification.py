@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from scaler.verify.namespace import ScratchNamespace
 
 START_SECONDS = 60.0
+NO_PEER = "no pod starts on any other node to test the network with"
 _NOT_TRIED = "not tried: no pod runs"
 # The number of threads for the checks of one node: enough for all of them.
 _AT_ONCE = 64
@@ -138,15 +139,17 @@ class Verification:
         if spare and addresses and not self._running:
             self.delete_pods(peers)
             addresses = self.start(names, spare)
-        if peers and not self._running and not self._quick:
+        if peers and not self._running and self._all_peers:
             why = "; ".join(f"{name}: {why}" for name, why in self.unusable.items())
-            raise ScalerError(f"no pod starts on any other node to test the network with: {why}")
+            raise ScalerError(f"{NO_PEER}: {why}", hint="name other nodes with --peer, or leave the option out")
 
         def verify_node(name: str) -> NodeResult:
             partners = self._running or _others(name, [each for each in names if each in addresses])
             result = self._verify_node(
                 name, [addresses[each] for each in partners][: None if self._all_peers else 1], addresses
             )
+            if peers and not partners and not self._quick:
+                result = result.model_copy(update={"checks": tuple(map(_without_peer, result.checks))})
             report(result)
             return result
 
@@ -429,6 +432,12 @@ def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> l
 
 def _all_not_run(chosen: Sequence[Check], why: str) -> list[Result]:
     return [Result(check=each.name, group=each.group, outcome="not run", reason=why) for each in chosen]
+
+
+def _without_peer(result: Result) -> Result:
+    """Return a check between nodes as not run: the cluster has other nodes, but none of them runs a test pod."""
+    needs_peer = result.outcome == "not there" and result.reason == checks.OTHER_NODE.what
+    return result.model_copy(update={"outcome": "not run", "reason": NO_PEER}) if needs_peer else result
 
 
 def _with_reason(result: Result, why: str) -> Result:

@@ -63,6 +63,16 @@ def test_a_full_cluster_gets_another_node(cluster: Cluster) -> None:
 
 
 @pytest.mark.long
+def test_verify_runs_what_it_can_while_the_other_nodes_are_full(cluster: Cluster) -> None:
+    cluster.have_workers("n1")
+    with existing(cluster, filler(cluster, "m1")):
+        done = cluster.scaler("verify", "n1", "--cluster", cluster.where.name, "--output", "json")
+    (node,) = json.loads(done.out)["data"]["nodes"]
+    outcomes = {each["check"]: each["outcome"] for each in node["checks"]}
+    assert (done.status, outcomes["probe-liveness"], outcomes["reaches-old-node"]) == (1, "passed", "not run"), done.out
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("master_is_full", [False, True])
 def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster, *, master_is_full: bool) -> None:
     cluster.have_workers("n1")

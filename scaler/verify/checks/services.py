@@ -58,7 +58,7 @@ _TIMES = 11
 
 def _session_affinity(target: CheckTarget) -> str | Absent:
     if not target.peers:
-        return Absent("only one pod to choose from, since there is no other Ready node")
+        return OTHER_NODE
     once = fetch_pod_name(target.affine_ip)
     return (
         f"end=$(($(date +%s) + {scaled_int(TIMEOUT_SECONDS)})); "

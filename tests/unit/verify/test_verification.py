@@ -148,11 +148,11 @@ def test_without_pod_life_another_check_reports_why_no_pod_runs() -> None:
     }
 
 
-def test_verification_fails_if_no_peer_runs_a_pod() -> None:
+def test_verification_fails_if_no_named_peer_runs_a_pod() -> None:
     rig = Rig("n1", "m1")
     rig.kube.pod_starts = lambda node: node == "n1"
     with pytest.raises(ScalerError, match=r"other node.*m1: Failed: no such image"):
-        rig.verify(["n1"], ["m1"])
+        rig.verify(["n1"], ["m1"], all_peers=True)
 
 
 def test_a_failed_exec_is_reported_with_its_error() -> None:
