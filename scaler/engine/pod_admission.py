@@ -74,7 +74,7 @@ def _namespace(session: Connected, run: str) -> ScratchNamespace:
 
 def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: Callable[[admission.Needed], str], *, runs: bool) -> str:
     """Try the pods of the drain, which no option skips, then those of the smoke tests; return a warning."""
-    warning = ""
+    warning = limit = ""
     try:
         warning = attempt(needed._replace(joining=())) if needed.drains else ""
     except RefusedError as e:
@@ -83,6 +83,7 @@ def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: Callable[[admissi
         # A drain continues without its check, and warns, if the kubeconfig may not create namespaces.
         if not retried and not isinstance(e, NotAllowedError):
             raise _refusal(e) from e
+        limit = " (the new node joins, but the old one is drained only once the webhook answers)" if retried else ""
     try:
         return (attempt(needed._replace(drains=False)) if needed.joining else "") or warning
     except (RefusedError, KubeError) as e:
@@ -90,9 +91,9 @@ def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: Callable[[admissi
         if blocks_joins(e):
             raise _refusal(refused) from e
         if plan.allow_untested:
-            return f"smoke tests that cannot run are left for later: {refused.message}"
+            return f"smoke tests that cannot run are left for later{limit}: {refused.message}"
         how = "set allow_untested: true in the job's action" if os.environ.get(JOB_VARIABLE) else "add --allow-untested"
-        raise _refusal(refused, f"; to continue without the smoke tests, {how}") from e
+        raise _refusal(refused, f"; to continue without the smoke tests, {how}{limit}") from e
 
 
 def _refusal(error: RefusedError, way_out: str = "") -> PreflightError:

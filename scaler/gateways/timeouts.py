@@ -9,10 +9,8 @@ from __future__ import annotations
 import math
 import os
 
-from pydantic import TypeAdapter, ValidationError
-
 from scaler.errors import InputError
-from scaler.model.durations import LARGEST_FACTOR, TimeoutFactor
+from scaler.model.durations import as_factor
 
 VARIABLE = "SCALER_TIMEOUT_FACTOR"
 HINT = f"raise timeout_factor in the inventory, or set {VARIABLE}"
@@ -30,9 +28,9 @@ def set_factor(of_inventory: float = 1.0) -> None:
     global _factor  # noqa: PLW0603 - shared by all threads and gateways
     text = os.environ.get(VARIABLE)
     try:
-        _factor = TypeAdapter(TimeoutFactor).validate_python(text) if text else of_inventory
-    except ValidationError as e:
-        raise InputError(f"{VARIABLE}={text}: not a number from 1 to {LARGEST_FACTOR}") from e
+        _factor = as_factor(text) if text else of_inventory
+    except ValueError as e:
+        raise InputError(f"{VARIABLE}={text}: {e}") from e
 
 
 def factor() -> float:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from fractions import Fraction
 from typing import Annotated, Any
 
@@ -49,7 +50,17 @@ def _seconds(value: Any) -> int:  # noqa: ANN401 - any YAML value
 Seconds = Annotated[int, BeforeValidator(_seconds), Field(ge=0)]
 """A duration, in seconds."""
 LARGEST_FACTOR = 100
-TimeoutFactor = Annotated[float, Field(ge=1, le=LARGEST_FACTOR, allow_inf_nan=False)]
+
+
+def as_factor(value: object) -> float:
+    """Return a ``timeout_factor``; raises ValueError."""
+    with suppress(ValueError):
+        if 1 <= (factor := float(str(value))) <= LARGEST_FACTOR:
+            return factor
+    raise ValueError(f"not a number from 1 to {LARGEST_FACTOR}")
+
+
+TimeoutFactor = Annotated[float, BeforeValidator(as_factor)]
 
 
 def as_text(seconds: int) -> str:

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.gateways import kube as api
-from scaler.gateways.kube import ForbiddenError, KubeError, NotFoundError, resources
+from scaler.gateways.kube import ForbiddenError, KubeError, NoAnswerError, NotFoundError, resources
 from scaler.gateways.parallel import run_each
+from scaler.gateways.timeouts import limit_text
 from scaler.model.state import Node
 from scaler.pki.approval import waiting
 
@@ -65,7 +66,7 @@ def choose_peers(
             errors = run_each(batch, kube.within(_SECONDS).probe_kubelet)
             # Not every kubeconfig has access to kubelets, and not every node has a kubelet.
             faulty |= {
-                name: error.detail if isinstance(error, KubeError) else error.message
+                name: _cause(error)
                 for name, error in errors.items()
                 if error and not isinstance(error, ForbiddenError | NotFoundError)
             }
@@ -74,6 +75,13 @@ def choose_peers(
     # Masters have room when all workers are full.
     spare = list(dict.fromkeys([*[name for name in rest if name in deferred][:PEERS], *rest]))[:_MORE]
     return Peers(usable, _explain_faults(kube, faulty, old, hosts), spare)
+
+
+def _cause(error: ScalerError) -> str:
+    if isinstance(error, NoAnswerError):
+        # The API server is silent only because it waits for the kubelet.
+        return f"timed out after {limit_text(_SECONDS)}; the host may be down"
+    return error.detail if isinstance(error, KubeError) else error.message
 
 
 def _has_problem(node: Node) -> bool:

@@ -84,7 +84,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
         warnings=[
             *unknown,
             *forecast.warnings,
-            *_warnings(cluster, state, hosts, dead=dead),
+            *_warnings(cluster, state, hosts, dead=dead, joining=joining),
             *(_lost_warning(host, readings.get(host.name)) for host in hosts if dead and host.name not in off),
             *route_warnings(entries, state, hosts),
         ],
@@ -177,7 +177,7 @@ def _lost_warning(host: Host, reading: PowerReading | None) -> str:
     return f"{host.name} is treated as permanently lost: {why}"
 
 
-def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool) -> list[str]:
+def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool, joining: bool) -> list[str]:
     leaving = {host.name for host in hosts}
     warnings = [
         f"{node.name} is not Ready ({node.why_not_ready}): scaler stops its kubelet and its evicted pods over SSH"
@@ -189,7 +189,7 @@ def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, d
         for host in hosts
         if not dead and (node := state.node(host.name)) and node.internal_ip not in {"", host.address}
     ]
-    if leaving and not any(node.takes_pods for node in state.nodes if node.name not in leaving):
+    if leaving and not joining and not any(node.takes_pods for node in state.nodes if node.name not in leaving):
         warnings.append("no node is left that takes pods: evicted pods stay Pending until there is one")
     twice = leaving & {host.name for host in cluster.loadbalancers}
     warnings += [f"{name} stays a load balancer" for name in sorted(twice)]

@@ -146,7 +146,7 @@ def show_next(chosen: Iterable[NamedJob], due: Mapping[str, Sequence[datetime]])
 
 
 def show_history(cluster: str, found: Sequence[JobRecord]) -> None:
-    """Print records, a line each, with the first line of the message."""
+    """Print records, a line each, with the first line of the message, or of what is left for later."""
     if not found:
         out().print(f"no runs of jobs in {history.directory(cluster)}")
         return
@@ -154,7 +154,7 @@ def show_history(cluster: str, found: Sequence[JobRecord]) -> None:
     for record in found:
         changed = " ".join([*(f"+{name}" for name in record.added), *(f"-{name}" for name in record.removed)])
         words = (f"{record.began:%Y-%m-%d %H:%M:%S}", record.job, record.result, str(record.exit_code))
-        message = (record.message.splitlines() or [""])[0]
+        message = next(iter([*record.message.splitlines(), *(f"later: {each}" for each in record.later)]), "")
         lines.append((*words, f"{record.seconds:.1f}", changed, message))
     _table(lines)
 

@@ -200,7 +200,9 @@ def _with_place(found: _RawInventory, problem: str, names: Sequence[str]) -> str
     variable = problem.split(maxsplit=1)[0].rstrip(":")
     if place := found.files.shared_place(variable, names[0]):
         return f"{place}: {problem}"
-    return f"{found.path}: host{'s' * (len(names) > 1)} {ignored.some(names)}: {problem}"
+    own = found.place(variable, names[0])
+    where = own if len(names) == 1 and not own.startswith(f"{found.path}:") else found.path
+    return f"{where}: host{'s' * (len(names) > 1)} {ignored.some(names)}: {problem}"
 
 
 def _build_cluster(

@@ -133,6 +133,8 @@ def host_key(address: str, port: int) -> paramiko.PKey:
 def _why(error: Exception, seconds: float | None = None) -> str:
     if isinstance(error, TimeoutError):
         return f"no answer within {limit_text(seconds or CONNECT_TIMEOUT)}"
+    if isinstance(error, paramiko.ssh_exception.NoValidConnectionsError):
+        return ", ".join(dict.fromkeys(map(str, error.errors.values())))
     return str(error) or type(error).__name__
 
 

@@ -57,7 +57,8 @@ def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> N
         context.ssh, host, "prepare.apply", wanted.model_dump(), _Result, failed="cannot be prepared", timeout=_SECONDS
     )
     if result.command:
-        raise StepError(f"cannot be prepared: {result.output}", hint=f"run on {host.name}: {result.command}")
+        sources = "check the host's package sources; " if result.command.startswith(("apt", "dnf", "yum")) else ""
+        raise StepError(f"cannot be prepared: {result.output}", hint=f"{sources}run on {host.name}: {result.command}")
     # Only now is it known which versions the packages have.
     findings = recheck()
     if left := [each for each in findings if each.preparation or not each.warning]:

@@ -9,6 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
+from scaler.gateways.kube import Kube, NoAnswerError
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.kube import Status, all_well
 from tests.messages import naming
@@ -185,3 +186,33 @@ def test_a_resumed_run_keeps_the_option(tmp_path: Path, monkeypatch: pytest.Monk
     machines.kill(before("join_verified"), "add-node", "n3", OPTION)
     machines.take_over("second")
     assert machines.scaler("runs", "resume", "--yes")["data"]["later"] == {"n3": LATER}
+
+
+def test_verify_runs_the_checks_of_one_node_if_the_others_are_full(site: Site) -> None:
+    site.kube.pod_starts = lambda node: node == "n1"
+    code, envelope = site.run("verify", "n1", "--checks", "exec-answers,reaches-old-node")
+    outcomes = {each["check"]: each["outcome"] for each in envelope["data"]["nodes"][0]["checks"]}
+    assert (code, outcomes) == (1, {"exec-answers": "passed", "reaches-old-node": "not run"})
+    assert envelope["error"]["hint"].endswith("scaler verify n1 --cluster prod")
+    assert envelope["data"]["warnings"] == [naming("n2", "cannot take part"), naming("m1", "cannot take part")]
+
+
+def test_the_refusal_of_a_replacement_says_that_the_drain_needs_the_webhook(site: Site) -> None:
+    refuse(site.kube, "Pod", WEBHOOK)
+    assert site.run("replace-node", "n2", "n3", "--yes")[1]["error"]["hint"] == naming(OPTION, "drained only once")
+
+
+def test_the_replacement_of_the_last_usable_worker_leaves_a_node_for_pods(fleet: FakeReboots) -> None:
+    for name in ("m1", "w2", "w3"):
+        fleet.kube.of("Node")[name]["spec"]["unschedulable"] = True
+    warnings = {verb: change(verb, "w1", "--plan")[1]["plan"]["warnings"] for verb in ("remove-node", "replace-node")}
+    assert [verb for verb, found in warnings.items() if naming("no node is left") in found] == ["remove-node"]
+
+
+def test_a_silent_old_node_is_not_blamed_on_the_api_server(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def probe(_kube: Kube, name: str) -> None:
+        if name == "n1":
+            raise NoAnswerError("no answer from 10.0.0.1:6443")
+
+    monkeypatch.setattr(Kube, "probe_kubelet", probe)
+    assert naming("n1", "the host may be down") in site.must_pass(*ADD)["data"]["warnings"]

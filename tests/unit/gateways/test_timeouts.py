@@ -75,9 +75,9 @@ def test_the_environment_replaces_the_inventory(tmp_path: Path, monkeypatch: pyt
     assert waited(60) == 180
 
 
-@pytest.mark.parametrize("factor", ["0", "101", ".nan", "slow"])
+@pytest.mark.parametrize("factor", ["0", "101", ".nan", "10s", "true"])
 def test_a_wrong_factor_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, factor: str) -> None:
-    with pytest.raises(InputError, match="timeout_factor"):
+    with pytest.raises(InputError, match=r"timeout_factor.*from 1 to 100"):
         read_example(tmp_path, factor)
     monkeypatch.setenv("SCALER_TIMEOUT_FACTOR", factor)
     with pytest.raises(InputError, match="SCALER_TIMEOUT_FACTOR"):
@@ -98,6 +98,7 @@ def test_a_closed_port_is_retried_for_reconnect_seconds_only(client: ParamikoSsh
         with pytest.raises(UnreachableError) as caught:
             ssh.run_with_retries(client, clock, at(host, closed.getsockname()[1]), ["true"], timeout=1, retry_seconds=3)
     assert clock.monotonic() == 3
+    assert "Connection refused" in caught.value.message
     assert "timeout_factor" not in caught.value.message + caught.value.hint
 
 

@@ -9,6 +9,7 @@ from urllib.parse import parse_qs
 
 import pytest
 
+from scaler.cli.output.jobs_view import show_history
 from scaler.jobs import messages
 from scaler.jobs.history import Health, JobRecord
 from scaler.jobs.targets import Mail, Webhook
@@ -122,3 +123,8 @@ def test_finds_a_rejection_in_a_response_with_status_200(kind: str, answer: dict
 def test_notifies_the_targets_that_want_the_result(result: JobRecord, notified: list[str]) -> None:
     targets = tuple(Mail.model_validate({"mail": [when], "when": [when]}) for when in ("failure", "change", "always"))
     assert [target.mail[0] for target in messages.recipients(targets, result) if isinstance(target, Mail)] == notified
+
+
+def test_the_history_shows_what_is_left_for_later(capsys: pytest.CaptureFixture[str]) -> None:
+    show_history("prod", [record(later=("scaler verify n1",))])
+    assert "later: scaler verify n1" in capsys.readouterr().out

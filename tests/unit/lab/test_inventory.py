@@ -204,5 +204,5 @@ def test_a_wrong_cgroup_driver_of_one_host_is_refused(written: LabInventory) -> 
     written.vms = ("n1",)
     written.write(Shape(workers=1))
     (written.lab.inventory / "host_vars" / "n1.yml").write_text("cgroup_driver: sytemd\n")
-    with pytest.raises(InputError, match="n1: cgroup_driver: must be cgroupfs or systemd"):
+    with pytest.raises(InputError, match=r"host_vars/n1\.yml:1: host n1: cgroup_driver: must be cgroupfs or systemd"):
         gateway.read(written.lab.inventory)
