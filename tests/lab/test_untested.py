@@ -84,7 +84,9 @@ def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster, *, master
     finally:
         cluster.hosts["n1"].exec(["iptables", "-D", *rule])
     assert (code, "n2" in envelope["data"]["later"]) == (0, master_is_full), envelope
-    assert naming("n1", "network") in envelope["data"]["warnings"]
+    # The first old node that runs its pod becomes the peer. Only a full master makes sure that it is n1.
+    if master_is_full:
+        assert naming("n1", "network") in envelope["data"]["warnings"]
 
 
 @pytest.mark.long
