@@ -6,7 +6,7 @@ import json
 import os
 import socket
 import threading
-from contextlib import chdir, contextmanager
+from contextlib import chdir, contextmanager, suppress
 from typing import TYPE_CHECKING
 from unittest.mock import patch
 
@@ -172,6 +172,8 @@ class Wire:
                 continue
 
     def close(self) -> None:
+        with suppress(OSError):
+            self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
         for pair in self._pairs:
             self._close(*pair)

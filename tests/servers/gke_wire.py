@@ -8,6 +8,7 @@ import socket
 import threading
 import time
 from concurrent import futures
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import grpc
@@ -141,6 +142,8 @@ class Wire:
             self._ends.clear()
 
     def close(self) -> None:
+        with suppress(OSError):
+            self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
         self.cut()
 
