@@ -378,9 +378,9 @@ def init(
         from scaler.cli.output.progress import ProgressPrinter
         from scaler.engine.lock import locked
 
-        report.prepare = prepare_hosts
         known = read_cluster(cluster)
         with locked(known.name, "init"), opened(known) as session:
+            session.prepare = prepare_hosts
             session.require_known_hosts()
             warn_of_unfinished(report, known.name)
             wanted = use_case.prepare(session, progress=report.say)
