@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import ast
 import json
 import subprocess
 import time
@@ -19,7 +18,9 @@ if TYPE_CHECKING:
 
 def request_of(stdin: str) -> dict[str, Any]:
     """Return the request of a script, whose command is ``[python, "-", "MODULE.FUNCTION"]``."""
-    return dict(json.loads(ast.literal_eval(stdin.partition("\n")[0].removeprefix("REQUEST = "))))
+    # Not ast.literal_eval: in Python 3.11 it can fail if threads call it at the same time.
+    literal = stdin.partition("\n")[0].removeprefix("REQUEST = ")
+    return dict(json.loads(literal[1:-1].encode().decode("unicode_escape")))
 
 
 @dataclass

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import json
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +11,7 @@ from typer.testing import CliRunner
 from scaler.cli.main import app
 from scaler.gateways.ssh import SshResult
 from scaler.steps.workers.prepare_hosts import PREPARE_HOSTS
+from tests.fakes.ssh import request_of
 from tests.messages import naming
 from tests.unit.app.test_host_checks import there  # noqa: F401
 from tests.unit.app.workers.test_power import Site, killed, scaler, site, steps  # noqa: F401
@@ -31,7 +31,7 @@ def make_fresh(ssh: FakeSsh, name: str) -> dict[str, Any]:
     def prepare(host: Host, argv: list[str], stdin: str) -> SshResult | None:
         if (host.name, argv[-1]) != (name, "prepare.apply"):
             return None
-        request = json.loads(ast.literal_eval(stdin.partition("\n")[0].removeprefix("REQUEST = ")))
+        request = request_of(stdin)
         facts["programs"] += request["packages"]
         facts["swaps"] *= not request["swap_off"]
         return SshResult(0, "{}", "")
