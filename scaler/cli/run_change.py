@@ -50,7 +50,7 @@ def on_hosts(report: Report, known: Cluster, doing: str, *, of_a_run: bool = Fal
     """Hold the lock of a self-managed cluster, and connect to it.
 
     ``doing`` is the command that is shown to others while the cluster is locked; with ``of_a_run``, it resumes an
-    earlier run or rolls it back.
+    earlier run, rolls it back or gives it up.
     """
     from scaler.app.runs.checkout import explaining_refusals
     from scaler.app.session import changing
@@ -90,8 +90,8 @@ def change_pools(report: Report, known: CloudCluster, doing: str, prepare: Calla
 
 
 @contextmanager
-def in_cloud(report: Report, known: CloudCluster, doing: str) -> Iterator[CloudSession]:
-    """Hold the lock of a managed cluster, and connect to it."""
+def in_cloud(report: Report, known: CloudCluster, doing: str, *, of_a_run: bool = False) -> Iterator[CloudSession]:
+    """Hold the lock of a managed cluster, and connect to it; see ``on_hosts``."""
     from scaler.cloud.session import CloudSession
     from scaler.engine.lock import locked
 
@@ -101,7 +101,8 @@ def in_cloud(report: Report, known: CloudCluster, doing: str) -> Iterator[CloudS
         session = CloudSession(known)
         # The last run may have left the rebalancing of zones suspended, although it is finished.
         session.begin_planning(newest=1)
-        warn_of_unfinished(report, known.name)
+        if not of_a_run:
+            warn_of_unfinished(report, known.name)
         warn_of_other(report, session)
         yield session
 

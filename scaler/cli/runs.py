@@ -56,7 +56,7 @@ scaler unlock --cluster prod
 
 scaler unlock --i-checked --cluster prod"""
 
-commands = command_group("runs", "List, resume, roll back and prune runs.")
+commands = command_group("runs", "List, resume, roll back, give up and prune runs.")
 
 
 @commands.command("list", epilog="Example: scaler runs list --cluster prod --unfinished")
@@ -175,7 +175,7 @@ def _resume_pools(report: Report, known: CloudCluster, name: str) -> None:
     from scaler.cli.output import pool_outcome
     from scaler.cloud import resume as cloud_runs
 
-    with in_cloud(report, known, f"runs resume {name}".rstrip()) as session:
+    with in_cloud(report, known, f"runs resume {name}".rstrip(), of_a_run=True) as session:
         inspect = partial(cloud_runs.plan_resume, session, progress=report.say)
         wanted, outcome = _resume_run(report, session, name, inspect)
         error = pool_outcome.error_of(wanted, outcome)
@@ -256,7 +256,7 @@ def rollback(
                         outcome = use_case.roll_back(session, ready, observers)
                 data = runs_view.rollback_data(ready, outcome)
                 show = partial(runs_view.show_rolled_back, outcome)
-                report.result(data, show, runs_view.rollback_error(outcome))
+                report.result(data, show, runs_view.rollback_error(found, history.History(all_runs), outcome))
 
         repeat_if_stale(report, change)
 
@@ -267,6 +267,41 @@ def _plan_pool_rollback(session: CloudSession, name: str) -> PoolPlan:
 
     all_runs = session.all_runs()
     return replacements.plan_rollback(session, history.find(all_runs, name), all_runs)
+
+
+@commands.command(epilog="Example: scaler runs abandon 20260301-020000-1f3c --cluster prod")
+def abandon(run: Run, cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: Format = Output.text) -> None:
+    """Give up a run that can be neither finished nor rolled back.
+
+    Its hosts stay as they are, and the plan says what each one still needs. The run is no longer unfinished, for all
+    machines, so it blocks no job.
+
+    Exit code 0: the run is given up. 3: it is not unfinished. 5: it would leave an etcd member behind.
+    """
+    with reporting("runs abandon", output, plan=plan, yes=yes) as report:
+        from scaler.app.runs import abandon as use_case
+        from scaler.app.session import read_any
+        from scaler.cli.output import runs_view
+        from scaler.engine import history
+        from scaler.model.clouds import CloudCluster
+
+        def change() -> None:
+            known, doing = read_any(cluster), f"runs abandon {run}"
+            with (
+                in_cloud(report, known, doing, of_a_run=True)
+                if isinstance(known, CloudCluster)
+                else on_hosts(report, known, doing, of_a_run=True)
+            ) as session:
+                all_runs = _all_runs(report, session)
+                ready = use_case.prepare(session, history.find(all_runs, run), all_runs)
+                present(report, ready, partial(runs_view.show_abandonment, ready), ask=not plan)
+                with observe(report, None) as observers:
+                    outcome = None if plan else use_case.abandon(session, ready, observers)
+            for warning in outcome.warnings if outcome else ():
+                report.warn(warning)
+            report.result(runs_view.abandonment_data(ready, outcome), partial(runs_view.show_abandoned, ready, outcome))
+
+        repeat_if_stale(report, change)
 
 
 @commands.command(epilog="Example: scaler runs prune --cluster prod --older-than 90d --keep 100")

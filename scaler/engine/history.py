@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 # The journal format that this scaler writes and can resume.
 VERSION = 1
-ROLLBACK = "rollback"
+ROLLBACK, ABANDON = "rollback", "abandon"
 _RUN_AGAIN = "run the original command again: it continues from the cluster's state"
 
 
@@ -147,6 +147,16 @@ class Run:
     def continues(self) -> Mapping[str, Sequence[str]] | None:
         """Return the earlier runs that this run continues, by host; None if the journal does not record them."""
         return self.first.continues if self.first else None
+
+    @property
+    def resumes(self) -> str:
+        """Return the run that this run resumes; empty if none."""
+        return self.plan.resumes if self.plan and self.change != ABANDON else ""
+
+    @property
+    def abandons(self) -> str:
+        """Return the run that this run gives up; empty if none."""
+        return self.plan.resumes if self.plan and self.change == ABANDON else ""
 
     @property
     def status(self) -> str:
@@ -282,11 +292,17 @@ def find(all_runs: Sequence[Run], name: str) -> Run:
 
 
 class Chains:
-    """Follow the runs of a cluster, oldest first; ``by_host`` has the runs that left each host incomplete so far."""
+    """Follow the runs of a cluster, oldest first; ``by_host`` has the runs that left each host incomplete so far.
 
-    def __init__(self) -> None:
+    ``ended_by`` has the run that took a run out of a host's chain, by the names of both.
+    """
+
+    def __init__(self, all_runs: Iterable[Run] = ()) -> None:
         self.by_host: dict[str, list[Run]] = {}
+        self.ended_by: dict[tuple[str, str], Run] = {}
         self._hosts_of: dict[str, Collection[str]] = {}
+        for run in all_runs:
+            self.add(run)
 
     def add(self, run: Run) -> set[str]:
         """Add the next run, and return the earlier runs whose chain it extends, shortens or ends."""
@@ -300,7 +316,9 @@ class Chains:
             chain = self.by_host.pop(host, [])
             last, length = chain[-1].name if chain else "", len(chain)
             if host in own or last == target:
+                before = chain.copy()
                 _update_chain(chain, run, run.plan, host, planned=host in own)
+                self.ended_by |= {(each.name, host): run for each in before[len(chain) :]}
             if chain:
                 self.by_host[host] = chain
             if last and len(chain) != length:
@@ -310,23 +328,16 @@ class Chains:
 
 def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
     """Return, by host, the runs that left it incomplete, oldest first; a host without such runs is left out."""
-    found = Chains()
-    for run in all_runs:
-        found.add(run)
-    return found.by_host
+    return Chains(all_runs).by_host
 
 
 def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, planned: bool) -> None:
     """Update the ``chain`` of ``host`` with ``run``, which has ended or is still running."""
-    if plan.rolls_back and isinstance(plan, PoolPlan):
-        # Such a rollback undoes no steps: its plan restores the state from before all runs of the chain.
-        if chain and chain[-1].name == plan.rolls_back and run.status == "done":
-            chain.clear()
-    elif plan.rolls_back:
-        if chain and chain[-1].name == plan.rolls_back and (run.status == "done" or host in run.undone):
-            own_runs = (*_continued_runs(chain[-1], host, chain[:-1]), chain[-1])
-            if _all_undone(own_runs, host, run):
-                del chain[-len(own_runs) :]
+    if plan.rolls_back:
+        if chain and chain[-1].name == plan.rolls_back:
+            _roll_back_chain(chain, run, host)
+    elif run.abandons and not planned:
+        del chain[-len(_with_same_goal(chain[-1].plan, host, chain)) :]
     elif plan.keeps_in_place(host) and plan.change not in RESUMED_IN_PLACE:
         return
     elif not planned or host in run.finished:
@@ -340,6 +351,18 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
             del chain[len(chain) - len(earlier) :]
         else:
             chain.append(run)
+
+
+def _roll_back_chain(chain: list[Run], rollback: Run, host: str) -> None:
+    """Remove the runs that the ``rollback`` of the chain's last run has undone."""
+    if isinstance(rollback.plan, PoolPlan):
+        # Such a rollback undoes no steps: its plan restores the state from before all runs of the chain.
+        if rollback.status == "done":
+            chain.clear()
+    elif rollback.status == "done" or host in rollback.undone:
+        own_runs = (*_continued_runs(chain[-1], host, chain[:-1]), chain[-1])
+        if _all_undone(own_runs, host, rollback):
+            del chain[-len(own_runs) :]
 
 
 def _end_chain(chain: list[Run], change: str) -> None:
@@ -437,7 +460,8 @@ class History:
 
     def __init__(self, all_runs: Sequence[Run]) -> None:
         self.runs = {run.name: run for run in all_runs}
-        self._chains = chains(all_runs)
+        followed = Chains(all_runs)
+        self._chains, self._ended_by = followed.by_host, followed.ended_by
         self._chained = {(run.name, host) for host, chain in self._chains.items() for run in chain}
         # By host, the last run that changed it and the last one that finished it; by run, those that name it.
         self._changed: dict[str, Run] = {}
@@ -469,6 +493,16 @@ class History:
                 found[host] = last.name
         return found
 
+    def successors(self, run: Run) -> dict[str, str]:
+        """Return, by host, the run that took over what ``run`` left there, whatever happened to the host afterwards."""
+        followers, found = self._followers.get(run.name, ()), {}
+        for host, last in self.changed_later(run).items():
+            if (run.name, host) in self._chained:
+                found[host] = last
+            elif later := self._ended_by.get((run.name, host)) or next(reversed(followers), None):
+                found[host] = later.name
+        return found
+
     def finished_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run added or removed completely, with the name of the later run."""
         last = {host: self._finished.get(host, run) for host in run.hosts}
@@ -481,6 +515,13 @@ class History:
         if run.plan is None:
             return set() if run.status == "done" else set(run.hosts) - self.finished_later(run).keys()
         return {host for host in run.hosts if host in self._chains and self._chains[host][-1] is run}
+
+    def busy_hosts(self, run: Run) -> set[str]:
+        """Return the incomplete hosts of ``run``, without those that a reboot or a renewal has not reached."""
+        hosts = self.incomplete_hosts(run)
+        if run.change not in RESUMED_IN_PLACE or run.problem:
+            return hosts
+        return {host for host in hosts if any(host in each.begun for each in self._chains[host])}
 
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete, or may have: its journal has neither its hosts nor success."""
@@ -505,7 +546,9 @@ class History:
         if plan.rolls_back:
             return self._after_rollback(run, plan.rolls_back)
         undoable = any(self._is_undoable(run, plan, host) for host in self.incomplete_hosts(run))
-        return plan.next_commands(run.name, undoable=undoable) if unfinished else ""
+        # A run that has failed once may never succeed.
+        ending = f"; {abandon_hint(run.name)}" if run.status == "failed" else ""
+        return plan.next_commands(run.name, undoable=undoable) + ending if unfinished else ""
 
     def _after_rollback(self, rollback: Run, name: str) -> str:
         target = self.runs.get(name)
@@ -523,6 +566,18 @@ class History:
             return False
         whole_chain = EarlierRuns({host: chain})
         return not commit_reason(plan, whole_chain.begun(host), whole_chain.completed(host))
+
+
+def abandon_hint(run: str) -> str:
+    """Return how to give up the unfinished ``run``."""
+    return f"to give the run up: scaler runs abandon {run}"
+
+
+def must_not_be_abandoned(run: Run, all_runs: Iterable[Run]) -> None:
+    """Raise InputError if ``run`` was given up, or is the run that gave another one up."""
+    for each in all_runs:
+        if each.abandons and run.name in {each.name, each.abandons}:
+            raise InputError(f"run {each.abandons} was given up by run {each.name}", hint=_RUN_AGAIN)
 
 
 def changed_later(run: Run, all_runs: Sequence[Run]) -> dict[str, str]:

@@ -70,6 +70,7 @@ def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
         )
     if run.status == "done":
         raise InputError(f"run {run.name} is done: there is nothing to resume")
+    history.must_not_be_abandoned(run, all_runs)
     return run
 
 

@@ -71,6 +71,7 @@ def prepare(
         )
     if intended.rolls_back:
         raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
+    history.must_not_be_abandoned(run, all_runs)
     if intended.creates_cluster:
         raise InputError(
             f"run {run.name} created the cluster and cannot be rolled back",

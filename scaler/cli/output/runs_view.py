@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler import steps
 from scaler.cli.output.console import lines, out, paragraph
+from scaler.engine.history import abandon_hint
 from scaler.engine.journal import runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.model.summaries import by_host, host_list, shown
@@ -13,6 +14,7 @@ from scaler.model.summaries import by_host, host_list, shown
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.app.runs.abandon import Abandonment
     from scaler.app.runs.rollback import PreparedRollback
     from scaler.engine.history import History, Run
     from scaler.engine.prune import Pruning
@@ -30,9 +32,10 @@ def data(run: Run, known: History) -> dict[str, Any]:
         "job": run.job,
         "seconds": round(run.seconds, 3),
         "half_way": sorted(known.incomplete_hosts(run)),
-        "resumes": run.plan.resumes if run.plan else "",
+        "resumes": run.resumes,
+        "abandons": run.abandons,
         "rolls_back": run.plan.rolls_back if run.plan else "",
-        "taken_over": known.changed_later(run),
+        "taken_over": known.changed_later(run) | known.successors(run),
         "problem": run.problem,
         "next": known.next_step(run),
     }
@@ -65,16 +68,21 @@ def show_list(cluster: str, listed: Sequence[Run], known: History) -> None:
 
 
 def _related_runs(run: Run, known: History) -> str:
-    """Return which run this one resumes or rolls back, and which later run resumed or rolled back this one."""
-    related = []
-    if run.plan and run.plan.resumes:
-        related.append(f"resumes {run.plan.resumes}")
-    if run.plan and run.plan.rolls_back:
-        related.append(f"rolls back {run.plan.rolls_back}")
-    for name in sorted(set(known.changed_later(run).values()) if run.status != "done" else ()):
-        plan = known.runs[name].plan
-        related.append(f"{'rolled back' if plan and plan.rolls_back == run.name else 'resumed'} by {name}")
+    """Return the earlier run that this one names, and the later runs that took over what this one left."""
+    named = {"resumes": run.resumes, "rolls back": run.plan and run.plan.rolls_back, "abandons": run.abandons}
+    related = [f"{verb} {name}" for verb, name in named.items() if name]
+    successors = known.successors(run).items() if run.status != "done" else ()
+    related += sorted({f"{_how_taken_over(run, known.runs[name], host)} by {name}" for host, name in successors})
     return ", ".join(filter(None, [*related, run.problem]))
+
+
+def _how_taken_over(run: Run, later: Run, host: str) -> str:
+    if later.abandons:
+        return "abandoned"
+    if later.plan and later.plan.rolls_back:
+        return "rolled back"
+    continues = later.resumes or later.change == run.change or run.name in (later.continues or {}).get(host, ())
+    return "resumed" if continues else "taken over"
 
 
 def show(run: Run, known: History) -> None:
@@ -151,14 +159,17 @@ def rollback_data(prepared: PreparedRollback, outcome: Outcome | None) -> dict[s
     }
 
 
-def rollback_error(outcome: Outcome | None) -> ScalerError | None:
-    """Return the error that a rollback ends with; None if nothing of the run is left."""
+def rollback_error(run: Run, known: History, outcome: Outcome | None) -> ScalerError | None:
+    """Return the error that the rollback of ``run`` ends with; None if nothing of the run is left."""
     if outcome is None or not outcome.left:
         return None
     count = len(outcome.succeeded) + len(outcome.left)
     reasons = by_host((name, f"{name}: left as it is: {why}") for name, why in outcome.left.items())
     kind = PartialError if outcome.succeeded else StepError
-    return kind(f"{len(outcome.succeeded)} of {count} hosts were reset\n" + reasons, hint="see scaler runs list")
+    hint = "see scaler runs list"
+    if not known.incomplete_hosts(run).isdisjoint(outcome.left):
+        hint = f"to finish the run: scaler runs resume {run.name}; {abandon_hint(run.name)}"
+    return kind(f"{len(outcome.succeeded)} of {count} hosts were reset\n" + reasons, hint=hint)
 
 
 def show_rolled_back(outcome: Outcome | None) -> None:
@@ -166,3 +177,29 @@ def show_rolled_back(outcome: Outcome | None) -> None:
     if outcome:
         console = out()
         console.print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
+
+
+def show_abandonment(prepared: Abandonment) -> None:
+    """Print which run will be given up, and what it leaves behind."""
+    run, console = prepared.of, out()
+    console.print(f"Plan: give up run {run.name} ({run.change}) on cluster {prepared.plan.cluster}", style="bold")
+    console.print("No host is changed. The run can then be neither resumed nor rolled back, and blocks no job.")
+    for name, what in prepared.later.items():
+        paragraph(console, f"later: {name}: {what}", "yellow")
+
+
+def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str, Any]:
+    """Return the outcome of giving up a run for programs; ``outcome`` is None if nothing was done."""
+    return {
+        "run": outcome.run if outcome else None,
+        "abandons": prepared.of.name,
+        "later": prepared.later,
+        "changed": outcome is not None,
+        "warnings": [],
+    }
+
+
+def show_abandoned(prepared: Abandonment, outcome: Outcome | None) -> None:
+    """Print that the run is given up."""
+    if outcome:
+        out().print(f"done: gave up run {prepared.of.name}")

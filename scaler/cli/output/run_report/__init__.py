@@ -65,7 +65,7 @@ def render(cluster: str, run: Run, known: History, now: datetime) -> str:
     counts = defaultdict[str, int](int)
     for lane in lanes:
         counts[lane.state] += len(lane.hosts)
-    later = sorted(set(known.changed_later(run).values())) if run.status != "done" else []
+    later = sorted(set(known.successors(run).values())) if run.status != "done" else []
     notes = run.end.data.get("notes") if run.end else None
     template = _environment().get_template("run.html.j2")
     return template.render(

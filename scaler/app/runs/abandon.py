@@ -1,0 +1,112 @@
+"""Give up an unfinished run: its hosts stay as they are, and it blocks nothing any more.
+
+That is a run without hosts and steps which resumes the unfinished one, so older releases also take it for its end.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app.session import Session
+from scaler.engine import history
+from scaler.engine.runner import new_run_id
+from scaler.errors import GuardError, InputError
+from scaler.gateways.kube import nodes
+from scaler.plan.plan import Plan
+from scaler.plan.pool_plan import PoolPlan, Wants
+from scaler.steps.etcd.health import peer_url
+from scaler.steps.host_identity import LEAVING_ANNOTATION
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from scaler.engine.events import Observer
+    from scaler.engine.history import Run
+    from scaler.engine.run import Engine, Outcome
+    from scaler.engine.runner import Runner
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import AnyPlan
+
+_NOUNS = {"workers": "node", "masters": "master", "etcd": "etcd"}
+
+
+class Abandonment(NamedTuple):
+    """The end of the run ``of``; ``later`` is what each of its hosts still needs, and it has ``cordoned`` nodes."""
+
+    of: Run
+    plan: AnyPlan
+    later: dict[str, str]
+    cordoned: tuple[str, ...]
+
+
+def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
+    """Return what stays behind if ``run`` is given up; nothing is changed."""
+    known, intended = history.History(all_runs), run.must_be_understood()
+    if not known.is_unfinished(run):
+        hint = known.next_step(run) or "scaler runs list --unfinished"
+        raise InputError(f"run {run.name} is not among the unfinished runs: there is nothing to give up", hint=hint)
+    busy = sorted(known.busy_hosts(run))
+    earlier = history.earlier_runs(intended, all_runs).runs
+    cordoned = tuple(
+        node.name
+        for node in nodes(session.kube)
+        if node.metadata.annotations.get(LEAVING_ANNOTATION) in {each.name for each in earlier.get(node.name, [run])}
+    )
+    plan: AnyPlan
+    if isinstance(session, Session) and isinstance(intended, Plan):
+        _must_leave_no_member(session, run, intended, busy)
+        plan = Plan(change=history.ABANDON, cluster=session.name, hosts=(), steps=(), makes="", resumes=run.name)
+        later = {name: _still_needed(session.cluster, intended, intended.host(name)) for name in busy}
+    else:
+        plan = PoolPlan(
+            change=history.ABANDON, cluster=session.name, hosts=(), steps=(), wants=Wants(), resumes=run.name
+        )
+        later = dict.fromkeys(busy, "sizes and autoscaling limits stay as the run left them: scaler pool list")
+    for name in cordoned:
+        uncordon = f"its node stays cordoned; once it works: scaler kubectl -- uncordon {name}"
+        later[name] = "; ".join(filter(None, [uncordon, later.get(name)]))
+    return Abandonment(run, plan, later, cordoned)
+
+
+def abandon(session: Runner, prepared: Abandonment, observers: Iterable[Observer]) -> Outcome:
+    """Record the end of the run for all machines; its cordons are an operator's from now on."""
+    run = new_run_id(session.clock.now())
+    context = session.context(prepared.plan, run)
+    context.later.update(prepared.later)
+
+    def act(engine: Engine) -> Outcome:
+        context.kube.annotate(prepared.cordoned, {LEAVING_ANNOTATION: None})
+        return engine.run()
+
+    return session.journalled(prepared.plan, run, context, observers, act)
+
+
+def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collection[str]) -> None:
+    """Refuse to forget an etcd member that the inventory lacks: only the journal knows its host."""
+    listed = {host.name for host in session.cluster.etcd}
+    new = [host for host in plan.joining if plan.makes != "workers" and host.name in busy and host.name not in listed]
+    for member in session.etcd.members() if new else ():
+        for host in (host for host in new if peer_url(host) in member.peer_urls):
+            group, remove = session.cluster.group_name(plan.makes), f"scaler remove-{_NOUNS[plan.makes]} {host.name}"
+            lost = f"; if the host is lost, put it under '{group}' in the inventory, then run: {remove} --dead"
+            raise GuardError(
+                f"run {run.name} cannot be given up: {host.name} is a member of etcd, but not in the inventory",
+                hint=plan.next_commands(run.name, undoable=member.learner) + ("" if member.learner else lost),
+            )
+
+
+def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> str:
+    """Return what ``plan`` has left undone on ``host``, with the command that does it."""
+    name = host.name
+    if plan.renewal:
+        return f"its services may still use their old certificates: scaler certs renew {name}"
+    if plan.reboot and name in cluster.control_plane:
+        return f"it may be out of service; a complete reboot puts it back: scaler reboot {name}"
+    if plan.reboot:
+        return f"if the host is lost: scaler replace-node {name} --dead"
+    if plan.removes(host):
+        dead = " --dead" if name in plan.dead else ""
+        return f"its removal is incomplete; to finish it: scaler remove-{_NOUNS[plan.leaves]} {name}{dead}"
+    given = name if name in cluster.hosts() else f"{host.connection.address} --name {name}"
+    command = "scaler init" if plan.creates_cluster else f"scaler add-{_NOUNS[plan.makes]} {given}"
+    return f"its join is incomplete; to finish it: {command}"
