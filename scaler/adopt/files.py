@@ -43,6 +43,7 @@ def variables_file(variables: Iterable[Variable], refused: Mapping[str, str], lo
         parts.append(_entry("ansible_port", login.port, "--port"))
     if login.key:
         parts.append(_entry("ansible_ssh_private_key_file", str(login.key), "--key"))
+    parts += [_entry(f"ssh_{field}", login.more[field], "--jump") for field in ("jump", "jump_user") if login.more]
     return "\n".join(parts)
 
 

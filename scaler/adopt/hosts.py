@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import closing, suppress
 from ipaddress import ip_address
 from types import MappingProxyType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import paramiko
 from pydantic import TypeAdapter, ValidationError
@@ -15,14 +16,17 @@ from scaler.errors import InputError, PreflightError, ScalerError, UnreachableEr
 from scaler.facts.components.collect import SetUp
 from scaler.gateways import dns
 from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import SSH_PORT, HostKeyError, fingerprint, host_key, host_script
+from scaler.gateways.ssh import SSH_PORT, HostKeyError, LoginError, ParamikoSsh, fingerprint, host_script
 from scaler.model.base import Value, input_error
-from scaler.model.inventory import Host
-from scaler.model.names import SshHost, canonical, is_address, node_address
+from scaler.model.endpoints import split_host_port
+from scaler.model.inventory import Connection, Host
+from scaler.model.names import SshEndpoint, SshHost, User, canonical, is_address, node_address
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
+
+    from pydantic import SecretStr
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.state import Node
@@ -34,7 +38,9 @@ if TYPE_CHECKING:
 class Login(NamedTuple):
     """How to log in to every host of the cluster; ``known_hosts`` has keys that the operator trusts already.
 
-    ``targets`` has the addresses or DNS names for SSH, by a host's name or by its address in the cluster.
+    ``targets`` has the addresses or DNS names for SSH, by a host's name or by its address in the cluster. ``more`` has
+    further fields of a Connection, like the jump host. ``listed`` has the connections of an existing inventory, by
+    their addresses. ``passwords`` are the fields that the operator typed.
     """
 
     user: str
@@ -42,6 +48,14 @@ class Login(NamedTuple):
     key: Path | None
     known_hosts: Path
     targets: Mapping[str, str] = MappingProxyType({})
+    more: Mapping[str, Any] = MappingProxyType({})
+    listed: Mapping[str, Connection] = MappingProxyType({})
+    passwords: Mapping[str, SecretStr] = MappingProxyType({})
+
+    def connection(self, target: str) -> Connection:
+        """Return the connection to the address or DNS name ``target``; it is not validated."""
+        usual = {**self.more, "address": target, "user": self.user, "port": self.port, "key": self.key}
+        return (self.listed.get(target) or Connection.model_construct(**usual)).model_copy(update=self.passwords)
 
     def with_targets(self, more: Mapping[str, str]) -> Login:
         """Return the login with ``more`` addresses for SSH."""
@@ -54,13 +68,28 @@ class Login(NamedTuple):
     def host(self, name: str, address: str) -> Host:
         """Return a host with this login."""
         target = self.target(name, address)
-        connection = {"address": target, "user": self.user, "port": self.port, "key": self.key}
+        connection = dict(self.connection(target))
         try:
             return Host.model_validate(
                 {"name": name, "connection": connection, "node_ip": None if target == address else address}
             )
         except ValidationError as e:
             raise input_error(f"host {name}", e, names={"connection": ""}) from e
+
+
+def parse_jump(option: str, user: str) -> dict[str, str]:
+    """Return the fields of a Connection in the value of --jump; ``user`` is the default there too."""
+    own, _, host = option.rpartition("@")
+    if host.count(":") > 1 and "[" not in host:
+        host = f"[{host}]"
+    endpoint = host if ":" in host.rpartition("]")[2] else f"{host}:{SSH_PORT}"
+    try:
+        return {
+            "jump": TypeAdapter(SshEndpoint).validate_python(endpoint),
+            "jump_user": TypeAdapter(User).validate_python(own or user),
+        }
+    except ValidationError as e:
+        raise input_error("--jump", e) from e
 
 
 def parse_ssh_addresses(options: Iterable[str]) -> dict[str, str]:
@@ -87,11 +116,24 @@ def resolve_address(address: str) -> str:
 
 def reached_at(address: str) -> str:
     """Return the IP address of the first master; raises InputError for one at which its API server cannot be."""
-    found = resolve_address(address)
+    try:
+        found = resolve_address(address)
+    except InputError as e:
+        raise InputError(e.message, hint="give the IP address of the master") from e
     try:
         return node_address(found)
     except ValueError as e:
         raise InputError(f"{address}: {found} {e}" if found != address else f"{address} {e}") from e
+
+
+def trust_jump_hosts(login: Login, first: Host, target: Path, accept: Accept) -> None:
+    """Add the SSH keys of all jump hosts to ``target``; raises UnreachableError if that of ``first`` shows none."""
+    for jump in dict.fromkeys(each.jump for each in (first.connection, *login.listed.values()) if each.jump):
+        address, port = split_host_port(jump)
+        direct = Login(login.user, port, login.key, login.known_hosts)
+        for error in trust(direct, {"the jump host": [address]}, target, accept)[1].values():
+            if jump == first.connection.jump:
+                raise UnreachableError(f"jump host {error.message}", hint="check its address, port and sshd")
 
 
 def trust(
@@ -103,13 +145,15 @@ def trust(
     trust yet are confirmed by ``accept``. Raises HostKeyError if a key has changed.
     """
     trusted = paramiko.HostKeys(str(login.known_hosts) if login.known_hosts.is_file() else None)
-    shown = run_each(hosts, lambda name: _first_key(hosts[name], login.port))
+    with closing(ParamikoSsh(target)) as ssh:
+        shown = run_each(hosts, lambda name: _first_key(ssh, login, hosts[name]))
     keys = {name: found for name, found in shown.items() if not isinstance(found, ScalerError)}
     unknown = {}
     for name, (address, key) in keys.items():
-        known = trusted.lookup(_entry(address, login.port)) or trusted.lookup(
-            _entry(resolve_address(address), login.port)
-        )
+        port, known = login.connection(address).port, None
+        # A name may resolve only on the jump host.
+        with suppress(InputError):
+            known = trusted.lookup(_entry(address, port)) or trusted.lookup(_entry(resolve_address(address), port))
         same = known.get(key.get_name()) if known else None
         if same is not None and same != key:
             raise HostKeyError(
@@ -121,16 +165,21 @@ def trust(
     if unknown:
         accept(unknown)
     with target.open("a", encoding="utf-8") as file:
-        file.writelines(f"{_entry(at, login.port)} {key.get_name()} {key.get_base64()}\n" for at, key in keys.values())
+        file.writelines(
+            f"{_entry(at, login.connection(at).port)} {key.get_name()} {key.get_base64()}\n"
+            for at, key in keys.values()
+        )
     errors = {name: error for name, error in shown.items() if isinstance(error, ScalerError)}
     return {name: address for name, (address, _) in keys.items()}, errors
 
 
-def _first_key(addresses: Sequence[str], port: int) -> tuple[str, paramiko.PKey]:
+def _first_key(ssh: ParamikoSsh, login: Login, addresses: Sequence[str]) -> tuple[str, paramiko.PKey]:
     errors = []
     for address in addresses:
         try:
-            return address, host_key(address, port)
+            return address, ssh.host_key(Host.model_construct(name=address, connection=login.connection(address)))
+        except LoginError as e:
+            raise UnreachableError(e.message, hint=f"check the user of the jump host; {e.hint}") from e
         except UnreachableError as e:
             errors.append(e.message)
     raise UnreachableError("; ".join(errors))

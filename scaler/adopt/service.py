@@ -20,11 +20,12 @@ from scaler.app.inventory.existing import ApiReading, read_api
 from scaler.drivers.installer.inventory import read as read_inventory
 from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import inventory
+from scaler.gateways.inventory import connections
 from scaler.gateways.kube import Kube
 from scaler.gateways.local.files import new_directory, private_directory, sha256, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
-from scaler.gateways.ssh import ParamikoSsh
+from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.timeouts import VARIABLE, factor, set_factor
 from scaler.install.reference import stored
@@ -36,6 +37,8 @@ from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
     from pathlib import Path
+
+    from pydantic import SecretStr
 
     from scaler.adopt.commands import Command
     from scaler.adopt.compare import InventoryDifference
@@ -110,8 +113,8 @@ def adopt(
             found = _read_cluster(address, name, partial, login, accept, progress, choices)
             progress("checking the new inventory")
             cluster = inventory.read(partial)
-            found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster)))
-            _fetch_keys(cluster, choices, progress)
+            found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster), *_unsaved(login, target)))
+            _fetch_keys(cluster, login, choices, progress)
     finally:
         for parent in missing:
             # After an error the directories above are empty.
@@ -121,7 +124,12 @@ def adopt(
 
 
 def refresh(
-    name: str, directory: Path | None, accept: Accept, progress: Callable[[str], None], choices: Choices
+    name: str,
+    directory: Path | None,
+    passwords: Mapping[str, SecretStr],
+    accept: Accept,
+    progress: Callable[[str], None],
+    choices: Choices,
 ) -> tuple[Cluster, tuple[InventoryDifference, ...]]:
     """Read the cluster of an existing inventory again; return it, and its differences.
 
@@ -132,18 +140,21 @@ def refresh(
     master = cluster.masters[0]
     own = master.connection
     targets = {key: host.connection.address for host in cluster.hosts().values() for key in (host.name, host.address)}
-    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets)
+    listed = {host.connection.address: host.connection for host in (*cluster.hosts().values(), master)}
+    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets, dict(own), listed, passwords)
     named = (*choices.loadbalancers, *(host.address for host in cluster.loadbalancers))
     choices = choices._replace(loadbalancers=tuple(dict.fromkeys(named)))
     with private_directory() as private:
         # Masters that scaler added have no administrator's kubeconfig.
         with suppress(OSError):
             shutil.copy(cluster.settings.admin_kubeconfig, private / "admin.kubeconfig")
-        found = _read_cluster(own.address, cluster.name, private, login, accept, progress, choices)
+        # The master's DNS name may resolve only on the jump host.
+        at = master.node_ip if own.jump else None
+        found = _read_cluster(own.address, cluster.name, private, login, accept, progress, choices, at)
     cluster = installer.record(cluster, found.variables, progress)
     if choices.reference and found.workers.model:
         progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
-    _fetch_keys(cluster, choices, progress)
+    _fetch_keys(cluster, login, choices, progress)
     different = differences(cluster, found.variables, found.groups, found.commands)
     return cluster, (*different, *of_workers(cluster, found.workers.read))
 
@@ -156,18 +167,20 @@ def _read_cluster(
     accept: Accept,
     progress: Callable[[str], None],
     choices: Choices,
+    at: str | None = None,
 ) -> Adopted:
     if choices.installer_inventory:
         # A wrong path is refused before any host is contacted.
         read_inventory(choices.installer_inventory)
     given, address = hosts.parse_ssh_addresses(choices.ssh_addresses), canonical(address)
     first = login._replace(targets={}).host(_provisional_name(address), address)
-    known_hosts, reached = directory / "known_hosts", hosts.reached_at(address)
+    known_hosts, reached = directory / "known_hosts", hosts.reached_at(at or address)
+    hosts.trust_jump_hosts(login, first, known_hosts, accept)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
-        raise UnreachableError(error.message, hint="check address, port and sshd")
+        raise UnreachableError(error.message, hint=error.hint or "check address, port and sshd, or use --jump")
     with closing(ParamikoSsh(known_hosts)) as ssh:
         progress(f"reading {address}")
-        master = hosts.read(ssh, first, "administrators binaries").model_copy(update={"address": reached})
+        master = _read_first(ssh, first).model_copy(update={"address": reached})
         _must_be_a_master(master)
         version = _version(master)
         kubectl = _fetch_kubectl(ssh, first, master, version, progress)
@@ -200,6 +213,29 @@ def _read_cluster(
         )
 
 
+def _read_first(ssh: ParamikoSsh, host: Host) -> HostReading:
+    """Read the first master; the hint for a refused login names options, since there may be no inventory."""
+    try:
+        return hosts.read(ssh, host, "administrators binaries")
+    except SudoError as e:
+        hint = f"enter the password for sudo with --ask-become-pass, or give {host.connection.user} NOPASSWD in sudoers"
+        raise SudoError(e.message, hint=hint) from e
+    except LoginError as e:
+        if host.name in ssh.answered:
+            raise
+        other = "" if host.connection.password else f"; or {e.hint}"
+        raise LoginError(e.message, hint=f"enter the user's password with --ask-pass{other}") from e
+
+
+def _unsaved(login: Login, directory: Path) -> Iterator[str]:
+    """Yield how other commands get the passwords that the operator typed."""
+    if names := " and ".join(connections.VARIABLES[field][0] for field in login.passwords):
+        yield (
+            f"no password was saved. Other commands need {names} in {directory}/group_vars/all.yml; "
+            "encrypt each value: ansible-vault encrypt_string --prompt"
+        )
+
+
 def _cluster_address(ssh: ParamikoSsh, host: Host, master: HostReading, api: ApiReading) -> str:
     """Return the address in the cluster of ``master``, which may have been reached at another one."""
     node = next((n for n in api.nodes if n.status.info.machine_id == master.facts.machine_id), None)
@@ -221,7 +257,11 @@ def _with_ssh_addresses(login: Login, given: Mapping[str, str], api: ApiReading,
     return login.with_targets({nodes.get(name, name): target for name, target in given.items()})
 
 
-def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
+def _fetch_keys(cluster: Cluster, login: Login, choices: Choices, progress: Callable[[str], None]) -> None:
+    cluster = cluster.with_hosts(
+        host.model_copy(update={"connection": host.connection.model_copy(update=login.passwords)})
+        for host in cluster.hosts().values()
+    )
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
         for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
             progress(line)

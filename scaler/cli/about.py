@@ -54,8 +54,11 @@ def show_help(
 
 
 def version() -> None:
-    """Print the version of scaler."""
-    typer.echo(f"scaler {__version__}")
+    """Print the version of scaler, and its git commit."""
+    from scaler import commit
+
+    found = commit.find()
+    typer.echo(f"scaler {__version__}" + (f" (commit {found})" if found else ""))
 
 
 def completion(shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="bash, zsh or fish.")]) -> None:

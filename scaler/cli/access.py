@@ -10,16 +10,14 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import (
-    Cluster,
-    Format,
-    Yes,
-)
+from scaler.cli.options import Cluster, Format
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import AbortedError, InputError, PreflightError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
+
+    from pydantic import SecretStr
 
     from scaler.cli.output.report import Report
 
@@ -147,7 +145,18 @@ def kubeconfig(
 
 
 def adopt(
-    name: Annotated[str, typer.Option(help="Name for the cluster, and for the directory of its inventory.")],
+    name: Annotated[
+        str,
+        typer.Option(
+            "--name",
+            "--cluster",
+            "-c",
+            envvar="SCALER_CLUSTER",
+            metavar="NAME",
+            help="Name of the cluster, and of the directory of its inventory; with --refresh also a path.",
+            autocompletion=names.clusters,
+        ),
+    ],
     address: Annotated[
         str,
         typer.Argument(metavar="[ADDRESS]", help="The address or DNS name of a master.", show_default=False),
@@ -158,6 +167,13 @@ def adopt(
     user: Annotated[str, typer.Option(help="SSH user on all hosts: root, or one with sudo.")] = "root",
     port: Annotated[int, typer.Option(help="SSH port of all hosts.")] = 22,
     key: Annotated[Path | None, typer.Option(help="SSH private key for all hosts.")] = None,
+    jump: Annotated[
+        str, typer.Option(metavar="[USER@]HOST[:PORT]", help="SSH jump host for all hosts; it needs a key.")
+    ] = "",
+    ask_pass: Annotated[bool, typer.Option("--ask-pass", help="Prompt for the SSH password; it is not saved.")] = False,
+    ask_become_pass: Annotated[
+        bool, typer.Option("--ask-become-pass", help="Prompt for the sudo password; it is not saved.")
+    ] = False,
     known_hosts: Annotated[
         Path, typer.Option(help="File with SSH host keys that you trust; others need your confirmation.")
     ] = Path("~/.ssh/known_hosts"),
@@ -206,7 +222,9 @@ def adopt(
             metavar="FILE", help="The inventory file of kubeasz or kubespray, which scaler then keeps up to date."
         ),
     ] = None,
-    yes: Yes = False,
+    yes: Annotated[
+        bool, typer.Option("--yes", "-y", help="Trust every unknown SSH host key without a prompt.")
+    ] = False,
     output: Format = Output.text,
 ) -> None:
     """Write the inventory of a cluster that scaler did not build.
@@ -220,7 +238,7 @@ def adopt(
     """
     with reporting("adopt", output) as report:
         from scaler.adopt import kubeconfigs, service
-        from scaler.adopt.hosts import Login
+        from scaler.adopt.hosts import Login, parse_jump
         from scaler.cli.output import adopt_view
 
         if bool(address) is refresh:
@@ -234,8 +252,12 @@ def adopt(
             administrator=kubeconfigs.read_local(kubeconfig.expanduser()) if kubeconfig else None,
             installer_inventory=installer_inventory.expanduser().absolute() if installer_inventory else None,
         )
+        passwords = {"password": _password("SSH", "--ask-pass")} if ask_pass else {}
+        passwords |= {"sudo_password": _password("sudo", "--ask-become-pass")} if ask_become_pass else {}
         if refresh:
-            cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say, choices)
+            cluster, different = service.refresh(
+                name, directory, passwords, _accept(report, yes=yes), report.say, choices
+            )
             error = PreflightError(
                 f"the inventory differs from the cluster: {', '.join(dict.fromkeys(each.what for each in different))}",
                 hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right; "
@@ -248,9 +270,24 @@ def adopt(
             )
             return
         login = Login(user, port, key.expanduser().absolute() if key else None, known_hosts.expanduser())
+        login = login._replace(more=parse_jump(jump, user) if jump else {}, passwords=passwords)
         target = service.new_inventory_path(name, directory)
         found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, choices)
         report.result(adopt_view.data(found), lambda: adopt_view.show(found))
+
+
+def _password(kind: str, option: str) -> SecretStr:
+    """Prompt for a password; without a terminal, read one line of standard input."""
+    from pydantic import SecretStr
+
+    if sys.stdin.isatty():
+        return SecretStr(typer.prompt(f"{kind} password", hide_input=True, err=True))
+    if line := sys.stdin.readline().rstrip("\r\n"):
+        return SecretStr(line)
+    raise InputError(
+        f"{option}: standard input has no {kind} password",
+        hint="use a terminal, or pass one line for each password: first for SSH, then for sudo",
+    )
 
 
 def _accept(report: Report, *, yes: bool) -> Callable[[Mapping[str, str]], None]:

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format
+from scaler.cli.options import Cluster, Format, seconds_of
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -40,7 +40,10 @@ Outside = Annotated[
 Timeout = Annotated[
     float | None,
     typer.Option(
-        min=30, metavar="SECONDS", help="Timeout for one batch of nodes.", show_default="180 * timeout_factor"
+        parser=seconds_of(30),
+        metavar="DURATION",
+        help="Timeout for one batch of nodes: 90, 5m; at least 30 s.",
+        show_default="180 * timeout_factor",
     ),
 ]
 _LINT = """Examples:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from scaler import assets
 from scaler.cli import names
 from scaler.cli.options import (
     AllowEven,
@@ -84,11 +85,13 @@ _REMOVE_ETCD = """Examples:
 scaler remove-etcd e4 e5 --cluster prod --plan
 
 scaler remove-etcd e2 --cluster prod --dead --allow-even --yes"""
-_SNAPSHOT = """Examples:
+_SNAPSHOT = f"""Examples:
 
 scaler snapshot --cluster prod
 
-scaler snapshot --cluster prod --keep 30 --directory /srv/backup/etcd"""
+scaler snapshot --cluster prod --keep 30 --directory /srv/backup/etcd
+
+To restore a snapshot: {assets.page("how-to/restore-etcd.md")}"""
 _INIT = """Example: scaler init --cluster prod"""
 
 
@@ -227,8 +230,8 @@ def replace_master(
 ) -> None:
     """Replace a master, for example a permanently lost one.
 
-    With --dead the old master is removed first and never contacted. Without it the new master serves before the old one
-    is removed.
+    With --dead the old master is removed first, and its host is not reset. Without it the new master serves before the
+    old one is removed.
 
     Exit code 0: done. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """

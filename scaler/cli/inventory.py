@@ -13,6 +13,7 @@ from scaler.cli.options import Cluster, Format, PlanOnly, Yes, assignments, comm
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
+from scaler.model.summaries import shown
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -228,7 +229,7 @@ def check(cluster: Cluster, output: Format = Output.text) -> None:
                 typer.echo(f"cluster {checked.cluster.name}, {checked.cluster.directory}: {state}")
             inventory_view.warn(checked.warnings)
             for each in checked.todo:
-                typer.echo(f"{each.what}\n  next: {each.next}")
+                typer.echo(f"{shown(each.what)}\n  next: {each.next}")
 
         report.result(data, show, checked.error)
 

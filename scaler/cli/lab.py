@@ -21,7 +21,12 @@ if TYPE_CHECKING:
 Name = Annotated[
     str,
     typer.Option(
-        "--name", "-n", help="Name of the lab; labs are independent of each other.", autocompletion=names.labs
+        "--name",
+        "-n",
+        "--cluster",
+        "-c",
+        help="Name of the lab; labs are independent of each other.",
+        autocompletion=names.labs,
     ),
 ]
 HostName = Annotated[

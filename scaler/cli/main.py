@@ -21,7 +21,9 @@ app = typer.Typer(
     name="scaler",
     help="Grow and shrink Kubernetes clusters safely.",
     epilog=(
-        "Begin with: scaler inventory new prod\n\n"
+        "For a running cluster, begin with: scaler adopt ADDRESS --name prod\n\n"
+        "For a new cluster: scaler inventory new prod\n\n"
+        f"For a managed cluster: {assets.page('how-to/scale-a-managed-cluster.md')}\n\n"
         "To try it on this machine: scaler lab up\n\n"
         f"Documentation: {assets.DOCS}"
     ),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -14,7 +15,7 @@ from scaler.cli.output.report import Output
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from scaler.model.inventory import Host
     from scaler.plan.plan import Drain
@@ -73,7 +74,8 @@ AllowUntested = Annotated[
     bool, typer.Option("--allow-untested", help="Put nodes into service even if no test pod can be created.")
 ]
 KeepCordon = Annotated[bool, typer.Option("--keep-cordon", help="Leave a node cordoned that could not be drained.")]
-Dead = Annotated[bool, typer.Option("--dead", help="The hosts are permanently lost: verified, and never contacted.")]
+DEAD = "permanently lost. scaler verifies that by SSH and in the cluster, and changes nothing on them."
+Dead = Annotated[bool, typer.Option("--dead", help=f"The hosts are {DEAD}")]
 AllowEven = Annotated[bool, typer.Option("--allow-even", help="Allow an even number of voting members at the end.")]
 DaemonSets = Annotated[
     bool,
@@ -135,6 +137,20 @@ def drain_of(
         allow_pending=allow_pending,
         respect_annotations=respect_annotations,
     )
+
+
+def seconds_of(least: int) -> Callable[[str], float]:
+    """Return the parser of an option that takes a duration, or any number of seconds."""
+
+    def parse(text: str) -> float:
+        from scaler.model import durations
+
+        with suppress(ValueError):
+            if (seconds := durations.parse(str(text)) or float(text)) >= least:
+                return seconds
+        raise typer.BadParameter(f"must be a duration like 90, 90s or 5m, at least {least} s.")
+
+    return parse
 
 
 def assignments(words: Sequence[str]) -> dict[str, str]:

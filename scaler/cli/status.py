@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from scaler.cli.options import Cluster, Format
+from scaler.cli.options import Cluster, Format, seconds_of
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -61,7 +61,10 @@ def status(
         typer.Option(metavar="DURATION", help="Wait at most this long until the cluster is healthy: 90s, 10m, 1h."),
     ] = None,
     every: Annotated[
-        float, typer.Option(min=1, metavar="SECONDS", help="Seconds between two checks of --watch and --wait.")
+        float,
+        typer.Option(
+            parser=seconds_of(1), metavar="DURATION", help="Time between checks of --watch and --wait: 10, 1m."
+        ),
     ] = 5,
     output: Format = Output.text,
 ) -> None:

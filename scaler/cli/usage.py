@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
+from scaler import assets
 from scaler.cli.about import rejoin_words
 from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
@@ -23,6 +24,14 @@ _SYNONYMS = {
     **dict.fromkeys(("--auto-approve", "--approve", "--assume-yes"), "--yes"),
     **dict.fromkeys(("--inventory", "-i", "--context"), "--cluster"),
     **dict.fromkeys(("--json", "--format"), "--output"),
+}
+# Commands that users look for, and the pages that describe the task.
+_PAGES = {
+    "restore": {"To restore etcd from a snapshot": "how-to/restore-etcd.md"},
+    "upgrade": {
+        "To upgrade Kubernetes": "how-to/prepare-an-upgrade.md",
+        "To upgrade scaler": "how-to/install-and-upgrade.md",
+    },
 }
 # The sections of scaler --help, in their order.
 SECTIONS = {
@@ -89,6 +98,22 @@ class ScalerGroup(TyperGroup):
         if os.environ.get("_SCALER_COMPLETE") == "complete_bash":
             os.environ.update(rejoin_words(os.environ))
         return super().main(*args, **options)
+
+    def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        """Parse ``args``; for an option before the command, say where it belongs."""
+        try:
+            return super().parse_args(ctx, args)
+        except typer.TyperException as e:
+            if hasattr(e, "possibilities") and hasattr(e, "option_name"):
+                e.message += f". Options go after the command: {ctx.command_path} COMMAND {e.option_name} ..."
+            raise
+
+    def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
+        """Return the command that ``args`` begin with; for a task without a command, name its page."""
+        if args[0] in _PAGES and not ctx.parent and not ctx.resilient_parsing:
+            pages = (f"\n{task}: {assets.page(page)}" for task, page in _PAGES[args[0]].items())
+            ctx.fail(f"No such command {args[0]!r}.{''.join(pages)}")
+        return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """Write each command with the first paragraph of its help; those of scaler itself in sections."""

@@ -9,6 +9,7 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.options import (
+    DEAD,
     AllowPending,
     AllowUntested,
     Autoscaler,
@@ -186,9 +187,7 @@ def remove_node(
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
-    dead: Annotated[
-        bool, typer.Option("--dead", help="Self-managed cluster: the hosts are permanently lost; this is verified.")
-    ] = False,
+    dead: Annotated[bool, typer.Option("--dead", help=f"Self-managed cluster: the hosts are {DEAD}")] = False,
     to_standby: Annotated[
         bool,
         typer.Option(
@@ -271,7 +270,11 @@ def scale(
         str, typer.Option(metavar="SIZE", help="Self-managed cluster: number of all workers: 10, or +3, or -2.")
     ] = "",
     partially: Annotated[
-        bool, typer.Option("--partial", help="Self-managed cluster: continue if too few hosts can be added or removed.")
+        bool,
+        typer.Option(
+            "--partial",
+            help="Self-managed cluster: continue if too few hosts can be added or removed; includes --partial-shrink.",
+        ),
     ] = False,
     partial_shrink: Annotated[
         bool, typer.Option("--partial-shrink", help="Remove as many nodes as is safe if not all can be removed.")

@@ -100,6 +100,12 @@ def _ssh_endpoint(text: str) -> str:
     return join_host_port(_ssh_host(host), port)
 
 
+def _one_network(given: object) -> object:
+    if "," in str(given):
+        raise ValueError("must be one network: scaler uses one address family, in a dual-stack cluster the primary one")
+    return given
+
+
 def _network(text: str) -> str:
     try:
         return str(ipaddress.ip_network(text))
@@ -145,7 +151,7 @@ SshHost = Annotated[str, AfterValidator(_ssh_host)]
 CertificateName = Annotated[str, AfterValidator(_certificate_name)]
 SshEndpoint = Annotated[str, AfterValidator(_ssh_endpoint)]
 Architecture = Literal["amd64", "arm64"]
-Network = Annotated[str, AfterValidator(_network)]
+Network = Annotated[str, BeforeValidator(_one_network), AfterValidator(_network)]
 User = Annotated[str, BeforeValidator(number_as_text), matches(_USER, "a user's name")]
 Port = Annotated[int, Field(ge=1, le=65535)]
 Version = Annotated[str, BeforeValidator(_version), matches(_VERSION, "a version like 1.20.2")]

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import trust
 from scaler.app.inventories import argument, place_of, read_managed
-from scaler.app.inventory import digests
+from scaler.app.inventory import digests, networks
 from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.parallel import catch_error
+from scaler.model.summaries import host_list
 from scaler.plan.endpoint import single_master_warnings
 
 if TYPE_CHECKING:
@@ -62,6 +63,8 @@ def check(name: str, more: Callable[[Cluster | CloudCluster], object]) -> Checke
     # Before init, hosts on standby may be meant as masters, and the endpoint can still change.
     several = len(cluster.masters) > 1 or (cluster.standby and not cluster.settings.admin_kubeconfig.exists())
     warnings = (*found.warnings, *(single_master_warnings(cluster) if several else ()))
+    if not found.mistakes:
+        warnings += tuple(networks.warnings(cluster))
     return Checked(cluster, mistakes, () if mistakes else tuple(_todo(cluster)), warnings, found.ignored)
 
 
@@ -105,7 +108,7 @@ def _todo(cluster: Cluster) -> Iterator[Todo]:
         if host.unresolved:
             yield Todo(f"{host.name}: {host.unresolved}", "correct DNS, or set its node_ip")
     if unknown := trust.unknown(cluster):
-        yield Todo(f"{settings.known_hosts} has no SSH key of {', '.join(unknown)}", f"scaler trust {option}")
+        yield Todo(f"{settings.known_hosts} has no SSH key of " + host_list(unknown), f"scaler trust {option}")
     if lacking := digests.find_missing(cluster).published:
         yield Todo(f"{settings.binaries_manifest} lacks {len(lacking)} digests", f"scaler inventory digests {option}")
     if not settings.admin_kubeconfig.exists():

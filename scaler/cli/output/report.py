@@ -16,7 +16,9 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
 import typer
+from typer._click.globals import get_current_context
 
+from scaler.cli import unused_options
 from scaler.cli.output import hints
 from scaler.errors import AbortedError, ScalerError
 from scaler.model.summaries import shown
@@ -86,7 +88,7 @@ class Report:
             self.line({"kind": "progress", "message": hints.for_cluster(message)})
 
     def warn(self, message: str) -> None:
-        """Report a warning at once, and for programs also in the result, if that has warnings."""
+        """Report a warning at once, and for programs also in the result, unless that is empty."""
         self.say("warning: " + message)
         self.warnings = list(dict.fromkeys([*self.warnings, message]))
 
@@ -138,8 +140,8 @@ class Report:
 
     def envelope(self, data: dict[str, Any], error: ScalerError | None) -> dict[str, Any]:
         """Return the envelope for programs."""
-        if "warnings" in data:
-            data = {**data, "warnings": [*self.warnings, *data["warnings"]]}
+        if "warnings" in data or (data and self.warnings):
+            data = {**data, "warnings": [*self.warnings, *data.get("warnings", ())]}
         if self.commit:
             data = {**data, "commit": self.committed or None}
         if self.installer:
@@ -179,6 +181,9 @@ def reporting(
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
     report = Report(command, output, plan=plan, yes=yes, verbose=verbose, commit=commit)
     try:
+        if context := get_current_context(silent=True):
+            for warning in unused_options.warnings(command, context):
+                report.warn(warning)
         yield report
     except ScalerError as e:
         report.fail(e)

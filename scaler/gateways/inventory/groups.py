@@ -32,8 +32,7 @@ def names(path: object, inventory: Mapping[str, Any]) -> dict[str, str]:
     table = next((each for each in (_NAMES, _K3S) if any(members(inventory, name) for name in each["masters"])), None)
     if table is None or members(inventory, "masters"):
         return {group: group for group in GROUPS}
-    # An empty group is only in the list of its parent.
-    there = {*inventory, *(child for group in inventory.values() for child in group.get("children", ()))}
+    there = defined(inventory)
     found = {}
     for group in GROUPS:
         possible = (group, *table.get(group, ()))
@@ -44,6 +43,11 @@ def names(path: object, inventory: Mapping[str, Any]) -> dict[str, str]:
             )
         found[group] = next(iter(known), next((name for name in possible if name in there), group))
     return found
+
+
+def defined(inventory: Mapping[str, Any]) -> set[str]:
+    """Return all groups; an empty group is only in the list of its parent."""
+    return {*inventory, *(child for group in inventory.values() for child in group.get("children", ()))} - {"_meta"}
 
 
 def members(inventory: Mapping[str, Any], group: str) -> list[str]:

@@ -50,15 +50,16 @@ def warnings(
             yield f"{some(members)}: in the unknown group '{group}'; did you mean '{names[meant]}', which is empty?"
 
 
-def no_masters(path: object, inventory: Mapping[str, Any]) -> InputError:
+def no_masters(path: object, inventory: Mapping[str, Any], *, ini: bool) -> InputError:
     """Return the error for an inventory without masters."""
     filled = [name for name in groups.with_hosts(inventory) if name != "ungrouped"]
     near = next((name for name in filled if groups.near(name) == "masters"), None)
+    example = "its name below [masters:children]" if ini else "masters: {children: {GROUP: }}"
     return InputError(
         f"{path}: group 'masters' is empty; groups with hosts: {some(filled) or 'none'}",
         hint=f"if '{near}' has the masters, rename it to 'masters'"
         if near
-        else "a cluster needs at least one master; to use the hosts of another group: masters: {children: {GROUP: }}",
+        else f"a cluster needs at least one master; to use the hosts of another group, write {example}",
     )
 
 

@@ -12,10 +12,21 @@ from pydantic import ValidationError
 
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import dns
-from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, power, sources, static, variables
+from scaler.gateways.inventory import (
+    ansible,
+    groups,
+    hosts,
+    ignored,
+    limits,
+    power,
+    sources,
+    static,
+    unused_files,
+    variables,
+)
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import OWN_FILE
-from scaler.gateways.local.places import inventory_of
+from scaler.gateways.local.places import inventory_of, passed_over
 from scaler.gateways.timeouts import set_factor
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
@@ -111,7 +122,9 @@ def inspect(place: Path) -> Inspected:
     path = inventory_of(place)
     directory = path if path.is_dir() else path.parent
     try:
-        return _inspect(path, directory)
+        found = _inspect(path, directory)
+        others = [f"{other} is ignored: scaler reads only {path.name}" for other in passed_over(place)]
+        return found._replace(warnings=[*others, *found.warnings])
     except OSError as e:
         raise InputError(f"{e.filename or path}: {e.strerror}") from e
 
@@ -125,8 +138,12 @@ def _inspect(path: Path, directory: Path) -> Inspected:
     inside = {group: groups.members(output, names[group]) for group in GROUPS}
     # Other hosts, like a registry of kubeasz, do not concern scaler.
     given = {name: output["_meta"]["hostvars"].get(name, {}) for group in inside.values() for name in group}
-    mistakes = _Mistakes([] if inside["masters"] else [ignored.no_masters(path, output)])
+    mistakes = _Mistakes(
+        [] if inside["masters"] else [ignored.no_masters(path, output, ini=kind is sources.SourceKind.INI)]
+    )
     written = {name for values in given.values() for name in values}
+    if not given:
+        written = {name for name in _REQUIRED if files.shared_place(name, "")}
     missing = [] if files.own is not None else [name for name in _REQUIRED if name not in written]
     # Other tools have a few variables with the same names, like cluster_name.
     foreign = names["masters"] != "masters" or len(missing) > len(_REQUIRED) / 2
@@ -135,7 +152,7 @@ def _inspect(path: Path, directory: Path) -> Inspected:
     found = found._replace(hosts=_used_variables(found, mistakes, foreign=foreign, only_hosts=bool(missing)))
     built, wrong = _build_hosts(found)
     members = {group: tuple(built[name] for name in inside[group] if name in built) for group in GROUPS}
-    warnings = [*ignored.warnings(output, names, inside), *files.warnings]
+    warnings = [*ignored.warnings(output, names, inside), *files.warnings, *unused_files.check(output, files)]
     inspected = Inspected(path, directory, members, ignored.hosts(output, built), warnings, mistakes, missing)
     if missing:
         # What scaler cannot use is no mistake in the inventory of another tool.

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, variables
 from scaler.gateways.inventory.entries import InventoryEntries, YamlDocument
+from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.places import IGNORED, inventory_files, playbook_directory
 
@@ -81,16 +82,23 @@ class Sources:
     ``marked`` are files in INI format with a byte order mark, which Ansible cannot read as they are. ``own``
     has the variables of scaler.yml if there is one, as Ansible would return them, and ``own_places`` their lines.
     ``group_vars`` and ``host_vars`` have the files in each of ``directories``, each with its group or host.
+    ``unmatched`` has the paths there that apply to none of the hosts in the text, each with the name of its owner.
+    They are read only if Ansible may find more hosts, and their mistakes are ``deferred`` until those are known.
     """
 
     def __init__(self, path: Path, directory: Path) -> None:
         self.encrypted: list[Path] = []
         self.marked: list[Path] = []
         self.warnings: list[str] = []
+        self.unmatched: dict[Path, str] = {}
+        self.deferred: dict[Path, InputError] = {}
+        self._may_have_more = False
         self.entries = entries = InventoryEntries()
         for file in _inventories(path):
             self._add_inventory(entries, file)
         members, values = limits.members(entries), limits.Values()
+        # Ansible splits HOST:PORT.
+        self._may_have_more |= not entries.well_formed or any(":" in name for name in members["all"])
         self._members, self._of_groups = members, {group: list(each) for group, each in entries.of_groups.items()}
         self._of_hosts: dict[str, list[WrittenVariable]] = {}
         for group, shared in entries.of_groups.items():
@@ -125,6 +133,7 @@ class Sources:
 
     def _add_inventory(self, entries: InventoryEntries, file: Path) -> None:
         kind = kind_of(file)
+        self._may_have_more |= kind in {SourceKind.PLUGIN, SourceKind.PROGRAM}
         if kind is SourceKind.PLUGIN:
             safe_yaml.check_limits(file, text.read_utf8(file))
         elif kind is SourceKind.YAML:
@@ -135,8 +144,9 @@ class Sources:
                 self.marked.append(file)
 
     def _add_variables(self, directory: Path, values: limits.Values) -> None:
-        self.group_vars.append(list(self._variables(directory / "group_vars")))
-        self.host_vars.append(list(self._variables(directory / "host_vars")))
+        groups = {"all", "ungrouped", *GROUPS, *(group for group, hosts in self._members.items() if hosts)}
+        self.group_vars.append(list(self._variables(directory / "group_vars", groups)))
+        self.host_vars.append(list(self._variables(directory / "host_vars", self._members["all"])))
         for group, found, _ in self.group_vars[-1]:
             values.add(found, len(self._members.get(group, ())))
             self._of_groups.setdefault(group, []).extend(found)
@@ -166,24 +176,36 @@ class Sources:
         for host, written in own.items():
             _must_be_unambiguous(host, written)
 
-    def _variables(self, directory: Path) -> Iterator[VariablesFile]:
+    def _variables(self, directory: Path, owners: set[str]) -> Iterator[VariablesFile]:
         """Yield each file that Ansible reads in group_vars or host_vars."""
         by_name = dict[str, list[Path]]()
         for path in sorted(directory.glob("[!.]*"), key=_search_order):
             by_name.setdefault(path.stem if path.suffix in _SUFFIXES else path.name, []).append(path)
         for name, (first, *others) in by_name.items():
             self.warnings += [f"{other} is ignored: Ansible reads only {first.name}" for other in others]
-            # A host's name can have dots, but a file like all.yml.bak belongs to nothing.
-            if not (_is_variables(first) or name in self._members or name in self._members["all"]):
-                continue
-            for file in _files(first, lambda each: _is_variables(each) and not (each.suffix and each.is_dir())):
+            if name in owners:
+                yield from self._read(first, name)
+            elif _is_variables(first) or not _NO_INVENTORY.search(name):
+                self.unmatched[first] = name
+                if self._may_have_more and _is_variables(first):
+                    yield from self._read(first, name)
+
+    def _read(self, path: Path, owner: str) -> Iterator[VariablesFile]:
+        for file in _files(path, lambda each: _is_variables(each) and not (each.suffix and each.is_dir())):
+            try:
                 content = text.read_utf8(file)
                 if content.startswith(VAULT):
                     self.encrypted.append(file)
-                    yield VariablesFile(name, [], file)
+                    yield VariablesFile(owner, [], file)
                 else:
                     document = YamlDocument(file, content)
-                    yield VariablesFile(name, document.variables(document.root))
+                    yield VariablesFile(owner, document.variables(document.root))
+            except InputError as e:
+                if path not in self.unmatched:
+                    raise
+                # Ansible may read the file, and has no limits.
+                safe_yaml.check_limits(file, text.read_bytes(file).decode(errors="replace"))
+                self.deferred.setdefault(path, e)
 
 
 def _last(variable: str, written: list[WrittenVariable]) -> str:

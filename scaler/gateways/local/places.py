@@ -93,6 +93,12 @@ def inventory_files(directory: Path) -> list[Path]:
     return sorted(path for path in directory.iterdir() if path.is_file() and not ignored.search(path.name))
 
 
+def passed_over(place: Path) -> list[Path]:
+    """Return the inventory files in the directory ``place`` that are not read, because it has hosts.yml."""
+    usual = [place / name for name in _NAMES if (place / name).is_file()]
+    return [path for path in usual if not path.samefile(usual[0])] if place / HOSTS_FILE in usual else []
+
+
 def inventory_of(place: Path) -> Path:
     """Return what Ansible has to read: the inventory file of a directory, or the directory if it has several."""
     files = inventory_files(place) if place.is_dir() else [place]

@@ -121,7 +121,7 @@ def test_without_a_program_beside_python_it_also_runs_this_scaler(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     python = sys.executable
-    assert run([*scaler_process.program(), "--version"]).out == f"scaler {__version__}\n"
+    assert run([*scaler_process.program(), "--version"]).out.split()[:2] == ["scaler", __version__]
     monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
     (_, *rest) = scaler_process.program()
-    assert run([python, *rest, "--version"]).out == f"scaler {__version__}\n"
+    assert run([python, *rest, "--version"]).out.split()[:2] == ["scaler", __version__]

@@ -1,0 +1,43 @@
+"""Name the files in group_vars and host_vars that belong to no group or host, with the name that may be meant."""
+
+from __future__ import annotations
+
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any
+
+from scaler.gateways.inventory import groups
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+    from pathlib import Path
+
+    from scaler.gateways.inventory.sources import Sources
+
+_SHOWN = 10
+
+
+def check(inventory: Mapping[str, Any], files: Sources) -> Iterator[str]:
+    """Yield the warnings; raises the mistake in a file whose owner only Ansible's output ``inventory`` shows."""
+    owners = {
+        "group_vars": {*groups.GROUPS, *groups.defined(inventory)},
+        "host_vars": {"localhost", *groups.members(inventory, "all")},
+    }
+    unused = []
+    for path, name in files.unmatched.items():
+        if name in owners[path.parent.name]:
+            if path in files.deferred:
+                raise files.deferred[path]
+        # The files of the working directory may be for other inventories.
+        elif path.parents[1] == files.directories[0]:
+            unused.append((path, name))
+    for path, name in unused[:_SHOWN]:
+        kind = path.parent.name.removesuffix("_vars")
+        yield f"{path} is ignored: the inventory has no {kind} '{name}'{_suggestion(path, name, owners)}"
+    if len(unused) > _SHOWN:
+        yield f"{len(unused) - _SHOWN} more files in group_vars and host_vars belong to no group or host"
+
+
+def _suggestion(path: Path, name: str, owners: Mapping[str, set[str]]) -> str:
+    directory = next((each for each, names in owners.items() if name in names), path.parent.name)
+    near = get_close_matches(name.lower(), owners[directory], n=1)
+    return f"; did you mean {directory}/{near[0]}{'' if path.is_dir() else '.yml'}?" if near else ""

@@ -1,0 +1,106 @@
+"""scaler adopt logs in as inventories do. SSH, sudo and the jump host are servers on loopback; the cluster is fake."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from scaler.adopt import control_plane, hosts, service
+from scaler.cli.main import app
+from scaler.drivers.lb import in_place
+from tests.messages import naming
+from tests.servers.jump_host import JumpHost, jump_host
+from tests.servers.sshd import PASSWORD, ROOT_PASSWORD, sshd
+from tests.unit.adopt import readings
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster, Host
+
+ASK = ("--ask-pass", "--ask-become-pass")
+TYPED = f"{PASSWORD}\n{ROOT_PASSWORD}\n"
+
+
+class Site(NamedTuple):
+    jump: JumpHost
+    argv: list[str]
+    directory: Path
+
+
+@pytest.fixture
+def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+    """A master, and a worker whose name only the jump host resolves."""
+    cluster = readings.cluster()
+
+    def read(ssh: Ssh, host: Host, _: str) -> Any:
+        assert ssh.run(host, ["true"]).status == 0
+        return cluster.workers[0] if host.name == "n1" else cluster.masters[0]
+
+    def fetch_keys(ssh: Ssh, known: Cluster) -> list[str]:
+        return [ssh.run(known.masters[0], ["true"]).out]
+
+    monkeypatch.setenv("SCALER_INVENTORIES", str(tmp_path))
+    monkeypatch.setattr(hosts, "read", read)
+    monkeypatch.setattr(hosts, "reached_at", lambda _: cluster.masters[0].address)
+    monkeypatch.setattr(control_plane, "fetch_keys", fetch_keys)
+    monkeypatch.setattr(in_place, "find", lambda *_: [])
+    results = {"_fetch_kubectl": tmp_path / "known_hosts", "read_api": cluster.api, "interfaces": ()}
+    for name in (*results, "_connect", "_use_endpoint"):
+        monkeypatch.setattr(service, name, lambda *_, name=name: results.get(name))
+    with sshd(tmp_path) as server, jump_host(tmp_path) as jump:
+        (tmp_path / "bin" / "needs-password").touch()
+        argv = ["127.0.0.1", "--user=ops", f"--port={server.connection.port}", f"--key={jump.key_file}"]
+        argv += [f"--jump=guard@{jump.endpoint}", f"--known-hosts={tmp_path}/known_hosts"]
+        yield Site(jump, [*argv, "--ssh-address=n1=n1.example"], tmp_path / "prod")
+
+
+def adopt(*argv: str, typed: str = TYPED, exit_code: int = 0) -> Any:
+    done = CliRunner().invoke(app, ["adopt", *argv, "--name", "prod", "--output", "json"], input=typed)
+    assert done.exit_code == exit_code, done.output
+    assert not [each for each in (PASSWORD, "sesame") if each in done.output]
+    return json.loads(done.stdout)
+
+
+def test_the_inventory_gets_the_jump_host_and_its_key_but_no_password(site: Site) -> None:
+    result = adopt(*site.argv, *ASK, "--yes", "--with-keys")
+    assert set(site.jump.users) == {"guard"}
+    variables = yaml.safe_load((site.directory / "group_vars/all.yml").read_text())
+    assert (variables["ssh_jump"], variables["ssh_jump_user"]) == (site.jump.endpoint, "guard")
+    written = "".join(path.read_text() for path in site.directory.rglob("*") if path.is_file())
+    assert written.count(site.jump.known_hosts_line) == 1
+    assert "[n1.example]:" in written
+    assert not [each for each in (PASSWORD, "sesame") if each in written]
+    assert naming("ansible_password", "ansible_become_password", "ansible-vault") in result["data"]["warnings"]
+
+
+def test_refresh_logs_in_to_each_host_as_the_inventory_says(site: Site) -> None:
+    adopt(*site.argv, *ASK, "--yes")
+    assert adopt("--refresh", *ASK, "--with-keys")["data"]["differences"] == []
+    with (site.directory / "group_vars/all.yml").open("a") as file:
+        yaml.safe_dump({"ansible_password": PASSWORD, "ansible_become_password": ROOT_PASSWORD}, file)
+    (site.directory / "group_vars/workers.yml").write_text("ssh_jump_user: other")
+    assert adopt("--refresh", "--user=root")["data"]["warnings"] == [naming("--user", "no effect")]
+    assert set(site.jump.users) == {"guard", "other"}
+
+
+def test_there_is_no_login_to_a_jump_host_whose_key_is_not_confirmed(site: Site) -> None:
+    adopt(*site.argv, *ASK, exit_code=3)
+    assert (site.jump.users, site.directory.exists()) == ([], False)
+
+
+@pytest.mark.parametrize(("given", "needed"), [((), ASK[0]), (ASK[:1], ASK[1])])
+def test_a_refused_login_names_the_option(site: Site, given: tuple[str, ...], needed: str) -> None:
+    assert adopt(*site.argv, *given, "--yes", exit_code=7)["error"]["hint"] == naming(needed)
+
+
+@pytest.mark.parametrize("option", ["--jump=a,b", "--jump=a:0", "--jump=a b", "--jump=-x@a", "--ask-pass"])
+def test_a_wrong_jump_host_or_no_password_is_refused_before_any_connection(site: Site, option: str) -> None:
+    assert adopt(*site.argv, option, typed="", exit_code=3)["error"]["message"] == naming(option.partition("=")[0])
+    assert site.jump.connections == []

@@ -1,0 +1,138 @@
+"""scaler inventory check names networks that cannot work and files that nothing reads, and refuses neither."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from typer.testing import CliRunner
+
+from scaler.cli.main import app
+from tests.messages import naming
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+VARIABLES = {
+    "cluster_name": "prod",
+    "kubernetes_version": "1.30.4",
+    "etcd_version": "3.5.9",
+    "api_endpoint": "198.51.100.1:6443",
+    "pod_cidr": "10.244.0.0/16",
+    "service_cidr": "10.96.0.0/16",
+    "cluster_dns": "10.96.0.10",
+}
+
+
+def write(directory: Path, files: dict[str, str], standby: int = 0, **variables: object) -> None:
+    hosts = {
+        "masters": {"hosts": {"m1": {"ansible_host": "192.0.2.11"}}},
+        "workers": {"hosts": {"w1": {"ansible_host": "192.0.2.21"}}},
+        "standby": {"hosts": {f"s{n}": {"ansible_host": f"198.18.{n // 200}.{n % 200 + 1}"} for n in range(standby)}},
+        "empty": {},
+    }
+    usual = {"hosts.yml": json.dumps(hosts), "group_vars/all.yml": json.dumps(VARIABLES | variables)}
+    for name, text in (usual | files).items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+
+
+def run(verb: str, place: Path, exit_code: int = 0) -> Any:
+    done = CliRunner().invoke(app, ["inventory", verb, "--cluster", str(place), "--output", "json"])
+    assert done.exit_code == exit_code, done.output
+    return json.loads(done.stdout)
+
+
+@pytest.mark.parametrize(
+    ("variables", "words"),
+    [
+        ({"pod_cidr": "192.0.0.0/16"}, ("pod_cidr", "192.0.0.0/16", "m1", "w1")),
+        ({"service_cidr": "192.0.2.16/28", "cluster_dns": "192.0.2.18"}, ("service_cidr", "w1")),
+        ({"api_endpoint": "10.244.0.1:6443"}, ("pod_cidr", "api_endpoint")),
+        ({"pod_cidr": "fd00:2::/56", "pod_cidr_node_mask": 64}, ("pod_cidr", "IPv6", "service_cidr", "IPv4")),
+        ({"standby": 501}, ("pod_cidr", 256, 503)),
+    ],
+)
+def test_a_network_that_cannot_work_is_named(tmp_path: Path, variables: Any, words: tuple[object, ...]) -> None:
+    write(tmp_path, {}, **variables)
+    assert run("check", tmp_path)["data"]["warnings"] == [naming(*words)]
+
+
+def test_a_node_of_the_other_address_family_is_named(tmp_path: Path) -> None:
+    write(tmp_path, {"host_vars/w1.yml": "node_ip: fd00::22"})
+    assert run("check", tmp_path)["data"]["warnings"] == [naming("w1", "fd00::22", "IPv4")]
+
+
+def test_ssh_over_ipv6_and_a_pod_cidr_for_each_host_get_no_warning(tmp_path: Path) -> None:
+    write(tmp_path, {}, standby=254)
+    hosts = tmp_path / "hosts.yml"
+    hosts.write_text(hosts.read_text().replace('"192.0.2.21"', '"2001:db8::21", "node_ip": "192.0.2.21"'))
+    assert run("check", tmp_path)["data"]["warnings"] == []
+
+
+@pytest.mark.parametrize("name", ["pod_cidr", "service_cidr"])
+@pytest.mark.parametrize("value", ["10.4.0.0/16,fd00:2::/56", ["10.4.0.0/16", "fd00:2::/56"]])
+def test_dual_stack_is_refused_in_words(tmp_path: Path, name: str, value: Any) -> None:
+    write(tmp_path, {}, **{name: value})
+    assert run("check", tmp_path, 3)["error"]["message"] == naming(name, "one address family")
+
+
+@pytest.mark.parametrize("verb", ["check", "show"])
+@pytest.mark.parametrize(
+    ("file", "text", "near"),
+    [
+        ("hosts.yaml", "{}", "hosts.yml"),
+        ("inventory.ini", "", "hosts.yml"),
+        ("group_vars/worker.yml", "x_a: 1", "workers"),
+        ("group_vars/workers.ylm", "x_a: 1", "workers.yml"),
+        ("group_vars/w1.yml", "x_a: 1", "host_vars/w1.yml"),
+        ("host_vars/w11.yml", "x_a: 1", "w1"),
+        ("host_vars/W1.yml", "x_a: 1", "w1"),
+        ("host_vars/README", "One sentence.", "ignored"),
+        ("group_vars/retired.yml", "a: [", "ignored"),
+        ("group_vars/retired.yml", "[" * 200, "ignored"),
+    ],
+    ids=lambda text: text[:25],
+)
+def test_an_ignored_file_is_named(tmp_path: Path, verb: str, file: str, text: str, near: str) -> None:
+    write(tmp_path, {file: text})
+    assert run(verb, tmp_path)["data"]["warnings"] == [naming(file, near)]
+
+
+def test_files_of_empty_groups_backups_and_files_of_other_inventories_get_no_warning(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    broken = dict.fromkeys(("group_vars/empty.yml", "group_vars/all.yml.bak", "work/host_vars/db1.yml"), "a: [")
+    write(tmp_path, broken | {"group_vars/loadbalancers.yml": "x_a: 1"})
+    monkeypatch.chdir(tmp_path / "work")
+    assert run("check", tmp_path)["data"]["warnings"] == []
+
+
+def test_many_ignored_files_are_counted(tmp_path: Path) -> None:
+    write(tmp_path, {f"host_vars/old{n}.yml": "" for n in range(100)})
+    assert run("check", tmp_path)["data"]["warnings"][10:] == [naming(90)]
+
+
+def test_a_program_decides_which_files_belong_to_a_host(tmp_path: Path) -> None:
+    output = json.dumps({"masters": ["m1"], "_meta": {"hostvars": {"m1": {"ansible_host": "192.0.2.11"}}}})
+    write(tmp_path, {"list": f"#!/bin/sh\necho '{output}'", "host_vars/README": "Text.", "host_vars/m1": "x_a: 1"})
+    (tmp_path / "list").chmod(0o755)
+    assert run("check", tmp_path / "list")["data"]["warnings"] == [naming("host_vars/README")]
+    (tmp_path / "host_vars/m1").write_text("ansible_user: 010")
+    assert run("check", tmp_path / "list", 3)["error"]["message"] == naming("host_vars/m1:1")
+
+
+def test_hosts_without_an_ssh_key_are_shown_as_ranges(tmp_path: Path) -> None:
+    write(tmp_path, {}, standby=200)
+    assert "m1, w1, s[0:199]\n" in CliRunner().invoke(app, ["inventory", "check", "-c", str(tmp_path)]).stdout
+    assert run("check", tmp_path)["data"]["todo"][0]["what"] == naming("s77")
+
+
+@pytest.mark.parametrize("text", ["", "[masters]\n", "[control]\nm1\n"])
+def test_an_ini_file_without_masters_lacks_no_variables_and_gets_advice_in_ini(tmp_path: Path, text: str) -> None:
+    write(tmp_path, {"hosts.ini": text})
+    (tmp_path / "hosts.yml").unlink()
+    result = run("show", tmp_path, 3)
+    assert result["data"]["missing_variables"] == []
+    assert "[masters:children]" in result["error"]["hint"]
