@@ -95,8 +95,6 @@ def in_cloud(report: Report, known: CloudCluster, doing: str, *, of_a_run: bool 
     from scaler.cloud.session import CloudSession
     from scaler.engine.lock import locked
 
-    if report.prepare:
-        report.warn(f"--prepare has no effect: the cloud sets up the machines of cluster {known.name}")
     with locked(known.name, doing):
         session = CloudSession(known)
         # The last run may have left the rebalancing of zones suspended, although it is finished.
