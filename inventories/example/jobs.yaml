@@ -40,8 +40,8 @@ jobs:
   # … and more before people come.
   morning-up:
     schedule: "Mon..Fri 06:00"
-    action: {do: scale, workers: 6}
-    guards: {max_change: 6}
+    action: {do: scale, workers: 3} # or +1 for one more, -1 for one fewer
+    guards: {max_change: 3}
     on_failure: {retry: 3, after: 10m}
     # How long to wait while another run changes the cluster.
     # wait_lock: 10m

@@ -93,7 +93,8 @@ def list_jobs(cluster: Cluster, output: Format = Output.text) -> None:
         from scaler.jobs import service
 
         known, now = service.read(cluster), SystemClock().now()
-        rows = [jobs_view.row(known, named, now) for named in known.jobs.named()]
+        due = service.next_times_of(known, [each for each in known.jobs.named() if each.job.enabled], now, 1)
+        rows = [jobs_view.row(known, named, due.get(named.name, ())) for named in known.jobs.named()]
         report.result({"cluster": known.cluster, "jobs": rows}, lambda: jobs_view.show_list(known, rows))
 
 
@@ -158,7 +159,7 @@ def next_times(
 
         known, now = service.read(cluster), SystemClock().now()
         chosen = [known.find(name)] if name else [each for each in known.jobs.named() if each.job.enabled]
-        due = {each.name: service.next_times(known, each, now, count) for each in chosen}
+        due = service.next_times_of(known, chosen, now, count)
         data = {"times": {job: [time.isoformat() for time in times] for job, times in due.items()}}
         report.result(data, lambda: jobs_view.show_next(chosen, due))
 

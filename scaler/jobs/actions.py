@@ -2,17 +2,29 @@
 
 from __future__ import annotations
 
+import re
 from typing import Annotated, ClassVar, Literal
 
 from pydantic import BeforeValidator, Field, model_validator
 
-from scaler.model.base import Value
+from scaler.model.base import WrittenValue
 from scaler.model.durations import Seconds
 from scaler.model.names import NUMBER_OR_SHARE, NodeName, Word
 from scaler.model.paths import AbsolutePath
 
 
-class BaseAction(Value):
+def _size(given: object) -> int | str:
+    found = re.fullmatch(r"([+-]?)([0-9]{1,6})(\.0+)?", str(given).strip())
+    if not found:
+        raise ValueError("is not a size, like 10, +3 or -2")
+    return found[1] + found[2] if found[1] else int(found[2])
+
+
+Size = Annotated[int | str, BeforeValidator(_size)]
+"""A number of nodes; or as text with a sign, that many more or fewer."""
+
+
+class BaseAction(WrittenValue):
     """An action; ``changes`` is true if it may add, remove or reboot nodes."""
 
     do: str
@@ -36,19 +48,29 @@ class _DrainingAction(BaseAction):
 
 
 class Scale(_DrainingAction):
-    """Scale the workers of a self-managed cluster, or a pool of any cluster, to a number.
+    """Scale the workers of a self-managed cluster, or a pool of any cluster, to a number or by a number.
 
     ``partial`` is only for self-managed clusters, ``autoscaler`` and ``rollback`` are only for managed ones.
     """
 
     do: Literal["scale"]
-    workers: int | None = Field(default=None, ge=0)
+    workers: Size | None = None
     pool: Word | None = None
-    to: int | None = Field(default=None, ge=0)
+    to: Size | None = None
     partial: bool = False
     autoscaler: Literal["keep", "pin", "disable"] | None = None
     rollback: bool = False
     allow_untested: bool = False
+
+    @property
+    def size(self) -> int | str:
+        """The value of ``workers`` or of ``to``."""
+        return self.workers or self.to or 0
+
+    @property
+    def change(self) -> int:
+        """The number of a relative size, with its sign; 0 for an absolute size."""
+        return int(self.size) if isinstance(self.size, str) else 0
 
     @model_validator(mode="after")
     def _one_thing_is_scaled(self) -> Scale:
@@ -108,6 +130,12 @@ class Repair(_DrainingAction):
     max_unhealthy: Annotated[str, Field(pattern=f"^({NUMBER_OR_SHARE})$"), BeforeValidator(str)] | None = None
     allow_untested: bool = False
     boot_timeout: Seconds | None = Field(default=None, ge=1)
+
+    @model_validator(mode="after")
+    def _pool_is_not_empty(self) -> Repair:
+        if self.pool is None and "pool" in self.model_fields_set:
+            raise ValueError("pool has no value: name a pool, or delete the key to repair all workers")
+        return self
 
 
 class VerifyNodes(BaseAction):

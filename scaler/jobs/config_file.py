@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import BaseModel, ValidationError
 from ruamel.yaml import YAML
 from ruamel.yaml.constructor import SafeConstructor
+from ruamel.yaml.nodes import ScalarNode
 
 from scaler import assets
 from scaler.errors import InputError
@@ -27,6 +28,13 @@ if TYPE_CHECKING:
 FILE = "jobs.yaml"
 _EXAMPLE = assets.INVENTORIES / "example" / FILE
 MAX_JOBS = 1000
+_SIZES = ("workers", "to")
+# Without a value, these keys of actions and of guards would silently mean all hosts, or no limit.
+_EMPTY: dict[str, dict[str, object]] = {
+    "repair": {"pool": None},
+    "verify": {"hosts": ()},
+    "guards": {"max_change": None, "min_ready": None},
+}
 
 
 def find(directory: Path) -> Path | None:
@@ -77,24 +85,42 @@ def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
 
 def _load(path: Path, content: str) -> Any:  # noqa: ANN401 - any YAML value
     class Constructor(SafeConstructor):
-        def check_mapping_key(self, node: Any, key_node: Any, mapping: Any, key: Any, value: Any) -> bool:  # noqa: ANN401 - ruamel's nodes are untyped
-            # ruamel's own message has both values, which may be long or secret.
-            del node, value
-            if key in mapping:
-                raise InputError(
-                    f"{path}:{key_node.start_mark.line + 1}: {key} is defined twice", hint="rename or remove one"
-                )
-            return True
+        def flatten_mapping(self, node: Any) -> None:  # noqa: ANN401 - ruamel's nodes are untyped
+            # ruamel calls this again for a map that is merged into another one.
+            if node.merge is None:
+                _must_be_unique(path, [key for key, _ in node.value if isinstance(key, ScalarNode)])
+                node.value = [(key, _as_typed(key, value)) for key, value in node.value]
+            super().flatten_mapping(node)
 
     loader = YAML(typ="safe", pure=True)
     loader.Constructor = Constructor
     return safe_yaml.load_with(loader, path, content)
 
 
-def _without_nulls(node: Any) -> Any:  # noqa: ANN401 - any YAML value
-    """Return ``node`` without the keys that have no value: they are not set."""
+def _must_be_unique(path: Path, keys: list[ScalarNode]) -> None:
+    """Refuse a repeated key. ruamel accepts one beside a merge key, and its message has values that may be secret."""
+    seen = set()
+    for key in keys:
+        if key.value in seen:
+            raise InputError(
+                f"{path}:{key.start_mark.line + 1}: {key.value} is defined twice", hint="rename or remove one"
+            )
+        seen.add(key.value)
+
+
+def _as_typed(key: Any, value: Any) -> Any:  # noqa: ANN401 - ruamel's nodes are untyped
+    """Return a number as text if YAML would change its meaning: it drops the + of a size, for example."""
+    is_size = key.value in _SIZES and str(value.tag).endswith((":int", ":float"))
+    if is_size or safe_yaml.misread_as(value):
+        return ScalarNode("tag:yaml.org,2002:str", value.value, value.start_mark, value.end_mark)
+    return value
+
+
+def _without_nulls(node: Any, name: str = "") -> Any:  # noqa: ANN401 - any YAML value
+    """Return ``node`` without the keys that have no value: they are not set, except those in ``_EMPTY``."""
     if isinstance(node, dict):
-        return {key: _without_nulls(value) for key, value in node.items() if value is not None}
+        kept = {key: empty for key, empty in _EMPTY.get(str(node.get("do", name)), {}).items() if key in node}
+        return kept | {key: _without_nulls(value, key) for key, value in node.items() if value is not None}
     return [_without_nulls(each) for each in node] if isinstance(node, list) else node
 
 
@@ -108,7 +134,7 @@ def _message(path: Path, tree: Any, error: ErrorDetails) -> str:  # noqa: ANN401
         message = "is missing"
     # The value may be the secret itself, so do not print it.
     shown = kind not in {"missing", "extra_forbidden"} and not isinstance(value, dict | list)
-    given = f" (given: {value!r})" if shown and "secret" not in message else ""
+    given = f" (given: {value!r:.300})" if shown and "secret" not in message else ""
     return f"{path}:{line}: {where}: {message}{given}" if where else f"{path}: {message}{given}"
 
 

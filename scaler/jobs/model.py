@@ -13,7 +13,7 @@ from scaler.jobs.actions import Action
 from scaler.jobs.cluster_kind import why_unsupported
 from scaler.jobs.schedule import zones
 from scaler.jobs.targets import Target
-from scaler.model.base import Value
+from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import Seconds
 from scaler.model.paths import AbsolutePath
 
@@ -23,7 +23,6 @@ _DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday"
 # The name becomes part of the names of units, files and metrics.
 _NAME = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,46}[a-z0-9])?")
 _TIME_OF_DAY = re.compile(r"([01]\d|2[0-3]):[0-5]\d")
-MINUTES = 60
 # Control characters, halves of characters, and ends of lines and paragraphs.
 _NO_TEXT = {"Cc", "Cs", "Zl", "Zp"}
 
@@ -35,10 +34,9 @@ def _zone(text: str) -> str:
 
 
 def _time_of_day(value: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
-    # YAML 1.1 reads 22:00 as a number in base 60.
-    text = f"{value // MINUTES:02}:{value % MINUTES:02}" if isinstance(value, int) else str(value)
+    text = str(value)
     if not _TIME_OF_DAY.fullmatch(text):
-        raise ValueError("is not a time of day, like 22:00")
+        raise ValueError("is not a time of day, like 22:00, without a time zone")
     return time.fromisoformat(text)
 
 
@@ -87,7 +85,7 @@ class Window(Value):
         return self
 
 
-class Guards(Value):
+class Guards(WrittenValue):
     """The conditions for a job to change anything. ``no_alert`` is a command that exits with 0 if no alert fires."""
 
     max_change: int | None = Field(default=None, ge=1)
@@ -97,7 +95,7 @@ class Guards(Value):
     alert_timeout: Seconds = 30
 
 
-class OnFailure(Value):
+class OnFailure(WrittenValue):
     """What follows a failed action: ``retry`` more attempts, each ``after`` seconds later, and finally ``then``."""
 
     retry: int = Field(default=0, ge=0, le=20)
@@ -105,7 +103,7 @@ class OnFailure(Value):
     then: Literal["leave", "roll-back"] = "leave"
 
 
-class Job(Value):
+class Job(WrittenValue):
     """One job.
 
     ``limit`` is for the whole run, with waiting and retries. A retry that would begin after it is left out.

@@ -26,7 +26,7 @@ from scaler.gateways.local.process import ProcessError
 from scaler.gateways.local.process import run as run_program
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.jobs import argv as job_argv
-from scaler.jobs import certificates, schedule, shared_runs
+from scaler.jobs import certificates, relative, schedule, shared_runs
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
 from scaler.jobs.actions import Certs, Reboot, ShowStatus
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.scaler_process import CommandResult, Commands
+    from scaler.jobs.actions import Action
     from scaler.jobs.history import Health, Result
     from scaler.jobs.model import NamedJob
 
@@ -89,6 +90,7 @@ class JobRun:
     health: Health | None = None
     health_is_current: bool = False
     late: bool = False
+    relative_size: relative.RelativeSize | None = None
 
     def note(self, **fields: object) -> None:
         """Save the current state in the record, so that it is known even if the process is killed."""
@@ -134,9 +136,14 @@ def work(run: JobRun, previous: Sequence[JobRecord]) -> None:
         try:
             _must_be_due(run, previous)
             _check_guards(run)
+            run.relative_size = relative.size_of(run.named.job.action, run.record, previous)
+            if run.relative_size:
+                run.relative_size.must_be_idle()
             _resume(run)
-            _check_change(run)
-            _run_action(run)
+            # The resumed run has applied a relative size.
+            if not (run.relative_size and run.record.resumed):
+                _check_change(run)
+                _run_action(run)
         except ScalerError as e:
             error = e
         if not isinstance(error, NotNowError | BusyError | AbortedError) and not run.health_is_current:
@@ -210,9 +217,10 @@ def _check_change(run: JobRun) -> None:
 
     It is only planned if a guard needs that.
     """
-    guards, action = run.named.job.guards, run.named.job.action
+    guards = run.named.job.guards
     if guards.max_change is None and guards.min_ready is None:
         return
+    action = _remaining_action(run)
     result = _call(run, job_argv.plan(action, str(run.directory)))
     if result.exit_code:
         raise _error(result, "planning failed")
@@ -233,7 +241,7 @@ def _run_action(run: JobRun) -> None:
     """
     failure = run.named.job.on_failure
     tries = failure.retry
-    error = _attempt(run)
+    error = _attempt(run, _remaining_action(run))
     while error is not None and tries and error.exit_code not in _FINAL and not run.interrupts.count and not run.late:
         tries -= 1
         run.say(f"{error.message}; retrying in {as_text(failure.after)}")
@@ -243,10 +251,11 @@ def _run_action(run: JobRun) -> None:
             _must_be_due(run, ())
             _check_guards(run)
             _resume(run)
+            action = _remaining_action(run)
         except ScalerError as e:
             error.hint = f"not retried: {e.message}"
             break
-        error = _attempt(run)
+        error = _attempt(run, action)
     if error is None:
         return
     if failure.then == "roll-back" and not run.interrupts.count:
@@ -254,9 +263,22 @@ def _run_action(run: JobRun) -> None:
     raise error
 
 
-def _attempt(run: JobRun) -> ScalerError | None:
+def _remaining_action(run: JobRun) -> Action:
+    """Return the job's action; of a relative size, only the part that earlier tries have not applied."""
+    size = run.relative_size
+    if size is None or not (targets := size.targets()):
+        return run.named.job.action
+    result = _call(run, job_argv.plan(size.by(0), str(run.directory)))
+    if result.exit_code:
+        raise _error(result, "cannot read the present size")
+    rest = size.rest(targets[0] - result.data["before"], run.record)
+    run.say(f"an earlier try began to scale to {targets[0]}: continuing with {rest.size}")
+    return rest
+
+
+def _attempt(run: JobRun, action: Action) -> ScalerError | None:
     """Run the action once; return its error, or None if it succeeded."""
-    result = _call(run, job_argv.command(run.named.job.action, str(run.directory)))
+    result = _call(run, job_argv.command(action, str(run.directory)))
     run.late = result.late
     return _error_of_action(run, result)
 
@@ -324,6 +346,7 @@ def _call(run: JobRun, argv: Sequence[str]) -> CommandResult:
     """Run a command. If another run has locked the cluster, wait for it as long as the job allows."""
     if run.named.job.commit and argv[0] in _COMMITTING:
         argv = (*argv, "--commit")
+    targets = run.relative_size.targets() if run.relative_size else []
     while True:
         if run.interrupts.count:
             raise AbortedError(f"stopped before scaler {argv[0]}")
@@ -336,7 +359,8 @@ def _call(run: JobRun, argv: Sequence[str]) -> CommandResult:
         command = CommandRecord(
             argv=tuple(argv), exit_code=result.exit_code, seconds=round(took, 3), run=name, message=result.message
         )
-        if result.exit_code != LockedError.exit_code:
+        # A command can also lose the lock after it has applied a part of a relative size.
+        if result.exit_code != LockedError.exit_code or (run.relative_size and run.relative_size.targets() != targets):
             run.lock_deadline = None
             run.ran.append(command)
             run.note(later=tuple(dict.fromkeys((*run.record.later, *result.later))))

@@ -25,12 +25,14 @@ _TIMES = re.compile(r"(?:Next elapse|Iter\. #\d+|Iteration #\d+): \w+ (\d{4}-\d\
 _PROGRAM = "systemd-analyze"
 # The first version with --base-time.
 _BASE_TIME = 244
+# One process computes at most this many times, so that it ends well within its timeout.
+_TIMES_AT_ONCE = 500
 
 
 def check(schedule: str, expressions: Sequence[str]) -> None:
     """Raise InputError if systemd does not accept an expression; ``schedule`` is what the operator wrote."""
     for expression in expressions:
-        result = _analyze([expression])
+        result = _analyze(["--", expression])
         if result.status != 0:
             why = result.err.strip().rpartition(": ")[2] or "unknown"
             raise InputError(
@@ -47,19 +49,29 @@ def normalize(expression: str) -> str:
 
 def next_elapses(expression: str, after: datetime, count: int = 1) -> list[datetime]:
     """Return the next ``count`` times of ``expression`` after a moment, or fewer if there are no more."""
-    if (units.systemd_version() or _BASE_TIME) < _BASE_TIME:
-        return _compute_times(expression, after, count)
-    base = after.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    result = _analyze([f"--iterations={count}", f"--base-time={base}", expression])
-    if result.status != 0:
-        raise InputError(f"{expression!r} is not a systemd calendar expression: {result.err.strip()}")
-    return [datetime.fromisoformat(time).replace(tzinfo=UTC) for time in _TIMES.findall(result.out)]
+    return elapses([expression], after, count)[expression]
+
+
+def elapses(expressions: Iterable[str], after: datetime, count: int = 1) -> dict[str, list[datetime]]:
+    """Return the next times of each expression; one process of systemd computes those of many."""
+    is_old = (units.systemd_version() or _BASE_TIME) < _BASE_TIME
+    options = [] if is_old else [f"--iterations={count}", f"--base-time={after.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"]
+    found, waiting = {}, iter(dict.fromkeys(expressions))
+    while batch := list(islice(waiting, max(1, _TIMES_AT_ONCE // count))):
+        result = _analyze([*options, "--", *batch])
+        answers = result.out.split("Normalized form: ")[1:]
+        if result.status != 0 or len(answers) != len(batch):
+            raise InputError(f"not a systemd calendar expression: {result.err.strip()}")
+        for expression, answer in zip(batch, answers, strict=True):
+            times = [datetime.fromisoformat(time).replace(tzinfo=UTC) for time in _TIMES.findall(answer)]
+            found[expression] = _compute_times(answer.partition("\n")[0], after, count) if is_old else times
+    return found
 
 
 def _compute_times(expression: str, after: datetime, count: int) -> list[datetime]:
     """Return the next times without systemd, whose older versions only know the first time from now on."""
     try:
-        return [time.astimezone(UTC) for time in islice(TzIterator(normalize(expression), after), count)]
+        return [time.astimezone(UTC) for time in islice(TzIterator(expression, after), count)]
     except OnCalendarError as e:
         raise InputError(
             f"the times of {expression!r} cannot be computed with systemd {units.systemd_version()}: {e}",
@@ -192,6 +204,11 @@ def skipped(zone: str, after: datetime, years: int = YEARS) -> Iterator[tuple[da
         moment += step
 
 
+@cache
+def _gaps(zone: str, after: datetime, years: int) -> tuple[tuple[datetime, datetime], ...]:
+    return tuple(skipped(zone, after, years))
+
+
 def _offset(zone: ZoneInfo, moment: datetime) -> timedelta:
     return moment.astimezone(zone).utcoffset() or timedelta(0)
 
@@ -220,7 +237,7 @@ def caught_up(
     """
     expressions = tuple(expressions)
     found = []
-    for first, end_of_gap in skipped(zone, after, years):
+    for first, end_of_gap in _gaps(zone, after, years):
         begin = first.replace(tzinfo=UTC) - timedelta(seconds=1)
         for expression in expressions:
             due = following(f"{expression} UTC", begin)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import errors
@@ -15,7 +16,7 @@ from scaler.jobs import metrics as job_metrics
 from scaler.model.clouds import BINARY, CloudCluster
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from datetime import datetime
     from pathlib import Path
 
@@ -77,23 +78,42 @@ def expressions(known: ClusterJobs, named: NamedJob) -> tuple[str, ...]:
     return schedule.in_zone(calendars, named.time_zone)
 
 
-def timer(known: ClusterJobs, named: NamedJob, now: datetime, years: int = schedule.YEARS) -> tuple[str, ...]:
+def timer(known: ClusterJobs, named: NamedJob, now: datetime) -> tuple[str, ...]:
     """Return the calendar expressions of the job's timer: its schedule, and replacements for skipped times."""
-    due = expressions(known, named)
-    if named.job.missed == "skip":
-        return due
-    plain = schedule.calendar(named.job.schedule)
-    return (*due, *schedule.caught_up(plain, named.time_zone, now, _following, years))
+    expressions(known, named)
+    return _timers([named], now, schedule.YEARS)[named.name]
 
 
-def _following(expression: str, after: datetime) -> datetime | None:
-    return next(iter(schedule.next_elapses(expression, after)), None)
+def _timers(jobs: Sequence[NamedJob], now: datetime, years: int = 1) -> dict[str, tuple[str, ...]]:
+    plain = {named.name: schedule.calendar(named.job.schedule) for named in jobs}
+    in_utc = schedule.in_zone((each for calendar in plain.values() for each in calendar), "UTC")
+    all_after = cache(lambda after: schedule.elapses(in_utc, after))
+
+    def following(expression: str, after: datetime) -> datetime | None:
+        return next(iter(all_after(after)[expression]), None)
+
+    timers = {named.name: schedule.in_zone(plain[named.name], named.time_zone) for named in jobs}
+    for named in (each for each in jobs if each.job.missed != "skip"):
+        timers[named.name] += schedule.caught_up(plain[named.name], named.time_zone, now, following, years)
+    return timers
 
 
 def next_times(known: ClusterJobs, named: NamedJob, now: datetime, count: int) -> list[datetime]:
     """Return the job's next times."""
-    times = {time for each in timer(known, named, now, 1) for time in schedule.next_elapses(each, now, count)}
-    return sorted(times)[:count]
+    return next_times_of(known, [named], now, count)[named.name]
+
+
+def next_times_of(known: ClusterJobs, jobs: Sequence[NamedJob], now: datetime, count: int) -> dict[str, list[datetime]]:
+    """Return the next times of each job, without a process for each."""
+    try:
+        timers = _timers(jobs, now)
+        due = schedule.elapses((each for timer in timers.values() for each in timer), now, count)
+    except InputError:
+        # For an error that names the job.
+        for named in jobs:
+            expressions(known, named)
+        raise
+    return {name: sorted({time for each in timer for time in due[each]})[:count] for name, timer in timers.items()}
 
 
 def run(

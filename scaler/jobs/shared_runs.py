@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.jobs import guards
+from scaler.jobs.actions import Scale
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -35,6 +36,10 @@ def why_foreign(job: Job, plan: AnyPlan) -> str:
     planned["allow_untested"] = plan.allow_untested
     if options := [name for name, value in planned.items() if value > getattr(action, name, False)]:
         return f"it has {', '.join(options)}"
-    if isinstance(plan, PoolPlan) and plan.change == "scale" and plan.wants.size != getattr(action, "to", None):
+    change = guards.planned_change({"plan": plan.to_json()})
+    if isinstance(action, Scale) and isinstance(action.size, str):
+        if change.added > max(0, action.change) or change.removed > max(0, -action.change):
+            return f"it adds {change.added} and removes {change.removed} nodes"
+    elif isinstance(plan, PoolPlan) and plan.change == "scale" and plan.wants.size != getattr(action, "to", None):
         return f"it scales a pool to {plan.wants.size}"
-    return guards.exceeds_max_change(job.guards, guards.planned_change({"plan": plan.to_json()}))
+    return guards.exceeds_max_change(job.guards, change)

@@ -7,7 +7,7 @@ import reprlib
 from datetime import date
 from typing import TYPE_CHECKING
 
-from pydantic import BaseModel, ConfigDict, ValidationError
+from pydantic import BaseModel, ConfigDict, ValidationError, model_validator
 
 from scaler.errors import InputError
 
@@ -32,6 +32,20 @@ class AliasedValue(Value):
     """A value with a field whose key in JSON is not its name."""
 
     model_config = ConfigDict(validate_by_name=True, serialize_by_alias=True)
+
+
+class WrittenValue(Value):
+    """A value that an operator writes: ``true`` and ``no`` are not the numbers 1 and 0, as they are for pydantic."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _booleans_are_no_numbers(cls, given: object) -> object:
+        if not isinstance(given, dict):
+            return given
+        booleans = [key for key, value in given.items() if isinstance(value, bool) and key in cls.model_fields]
+        numbers = [key for key in booleans if cls.model_fields[key].annotation in (int, float, int | None)]
+        # The field refuses the text, so the error has the field's path.
+        return {**given, **{key: str(given[key]).lower() for key in numbers}}
 
 
 class Detail(str):

@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, Field, TypeAdapter
 
-from scaler.model.base import Value
+from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import TimeoutFactor
 from scaler.model.names import ImageName, NodeName, Word
 from scaler.model.verify_pods import VerifyPods
@@ -39,7 +39,7 @@ CloudId = Annotated[str, AfterValidator(_id)]
 Url = Annotated[str, AfterValidator(_url)]
 
 
-class Managed(Value):
+class Managed(WrittenValue):
     """The variables of every managed cluster; ``inventories/example-cloud/group_vars/all.yml`` explains them.
 
     ``cluster_id`` identifies the cluster in the cloud's API: an ID for ACK and TKE, a name for EKS, GKE and AKS.
@@ -54,7 +54,7 @@ class Managed(Value):
     kubectl: str = "kubectl"
     endpoints: dict[Word, Url] = Field(default={})
     wait_seconds: int = Field(default=1800, ge=1)
-    poll_seconds: float = Field(default=10.0, gt=0)
+    poll_seconds: float = Field(default=10.0, gt=0, allow_inf_nan=False)
     lease_seconds: int = Field(default=60, ge=12)
     timeout_factor: TimeoutFactor = 1.0
     verify_image: ImageName = "docker.io/library/busybox:1.36"

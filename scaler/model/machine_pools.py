@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
-from scaler.model.base import Value
+from scaler.model.base import Value, WrittenValue
 from scaler.model.names import MAX_NAME, Word
 from scaler.model.power import PowerReading
 
@@ -103,7 +103,7 @@ def _taint(value: object) -> object:
     return {"key": match["key"], "value": match["value"] or "", "effect": match["effect"]}
 
 
-class MachinePool(Value):
+class MachinePool(WrittenValue):
     """A pool: its minimum and maximum number of workers, and the labels and taints of its Nodes.
 
     ``cpu``, ``memory`` and the other ``resources`` are what pods can use of a machine of the pool. The cluster

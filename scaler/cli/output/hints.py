@@ -58,6 +58,21 @@ def for_cluster(text: str) -> str:
     return text
 
 
+def for_relative_size(hint: str, plan: object) -> str:
+    """Return ``hint`` with the absolute size of the confirmed ``plan``, if the command would apply a +N or -N again."""
+    given = _running[-1].params if _running else {}
+    size = given.get("to") or given.get("workers") or (f"+{given['count']}" if "count" in given else "")
+    sizing, wants = getattr(plan, "sizing", None), getattr(plan, "wants", None)
+    wanted = sizing.wanted if sizing else wants and wants.size
+    if wanted is None or not str(size).startswith(("+", "-")):
+        return hint
+    option = f"--pool {shlex.quote(given['pool'])} --to" if given.get("pool") else "--workers"
+    again = (
+        f"{size} would be applied again, so repeat the command with the absolute size: scaler scale {option} {wanted}"
+    )
+    return "\n".join(filter(None, [hint, again]))
+
+
 def in_data(value: Any, *, key: str = "") -> Any:  # noqa: ANN401 - any JSON value
     """Return the result ``value`` with ``for_cluster`` applied to its hints; other text stays as it is."""
     if isinstance(value, dict):

@@ -26,9 +26,8 @@ _TIMES = 5
 _SHOWN = 3
 
 
-def row(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any]:
-    """Return one job of the list."""
-    due = service.next_times(known, named, now, 1) if named.job.enabled else []
+def row(known: ClusterJobs, named: NamedJob, due: Sequence[datetime]) -> dict[str, Any]:
+    """Return one job of the list; ``due`` are its next times."""
     last = history.records(known.cluster, named.name)[-1:]
     return {
         "job": named.name,
@@ -37,7 +36,7 @@ def row(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any]:
         "time_zone": named.time_zone,
         "enabled": named.job.enabled,
         "command": command(known, named),
-        "next": due[0].isoformat() if due else None,
+        "next": due[0].isoformat() if due and named.job.enabled else None,
         "last": data(last[0]) if last else None,
     }
 
@@ -51,7 +50,7 @@ def details(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any
     """Return all details of one job, including the calendar expressions of its timer."""
     due = service.next_times(known, named, now, _TIMES)
     return {
-        **row(known, named, now),
+        **row(known, named, due),
         "file": str(known.path),
         "calendars": list(service.timer(known, named, now)),
         "times": [time.isoformat() for time in due],

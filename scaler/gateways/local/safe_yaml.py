@@ -6,6 +6,7 @@ in errors: a file, or an option.
 
 from __future__ import annotations
 
+import re
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -26,6 +27,9 @@ MAX_DEPTH = 100
 MAX_VALUES = 1_000_000
 # For ruamel.yaml, whose parser is written in Python and is a hundred times slower.
 MAX_RUAMEL_BYTES = 2 << 20
+MAX_DIGITS = 1000
+_NUMBER = re.compile(r"[-+]?(0[xob][0-9a-fA-F_]+|[0-9][0-9_:]*)")
+_OTHER_BASES = {"an octal number": re.compile(r"[-+]?0[0_]*[1-7][0-7_]+"), "a number in base 60": re.compile(".*:.*")}
 
 
 class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
@@ -92,6 +96,12 @@ def load_with(ruamel: YAML, where: Path | str, content: str) -> Any:  # noqa: AN
         return ruamel.load(content)
 
 
+def misread_as(node: Any) -> str:  # noqa: ANN401 - any kind of node
+    """Return what YAML 1.1 makes of a number that people read differently: 010 is 8, 1:30 is 90; else ""."""
+    is_number = str(node.tag).endswith((":int", ":float")) and isinstance(node.value, str)
+    return next((kind for kind, form in _OTHER_BASES.items() if is_number and form.fullmatch(node.value)), "")
+
+
 def _check_events(where: Path | str, events: Iterable[Any]) -> None:
     total = _Size()
     # None for a list or map that has not ended yet.
@@ -125,8 +135,13 @@ def _check_events(where: Path | str, events: Iterable[Any]) -> None:
         total.values += added.values
         total.characters += added.characters
         total.depth = max(total.depth, len(opened) + added.depth)
-        if problem := _excess(total):
+        if problem := _excess(total) or (kind == "ScalarEvent" and _long_number(event)):
             raise text.over_limit(f"{where}:{event.start_mark.line + 1}", problem)
+
+
+def _long_number(scalar: Any) -> str:  # noqa: ANN401 - an event of either parser
+    too_long = len(scalar.value) > MAX_DIGITS and not scalar.style and _NUMBER.fullmatch(scalar.value)
+    return f"has a number of more than {MAX_DIGITS} digits" if too_long else ""
 
 
 def _excess(size: _Size) -> str:

@@ -106,7 +106,7 @@ def test_a_typo_gets_a_suggestion(tmp_path: Path, text: str, hint: str) -> None:
         ("{do: scale}", "use workers: N, or pool: NAME and to: N"),
         ("{do: scale, pool: web}", "pool: NAME and to: N go together"),
         ("{do: scale, workers: 2, pool: web, to: 3}", "use workers: N, or pool: NAME and to: N"),
-        ("{do: scale, workers: -1}", "greater than or equal to 0"),
+        ("{do: scale, workers: 2.5}", "is not a size"),
         ("{do: add-node, hosts: []}", "at least 1 item"),
         ("{do: add-node, hosts: [N_1]}", "is not a host name"),
         ("{do: certs, renew: true, renew_days: 20}", "renew_days 20 is less than warn_days 30"),

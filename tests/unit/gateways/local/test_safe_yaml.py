@@ -69,7 +69,7 @@ def test_5000_hosts_can_share_50_variables() -> None:
     assert safe_yaml.load("f", content)["w4999"]["x_49"] == 49
 
 
-@pytest.mark.parametrize("value", ["!!int x", "!!bool x", "9" * 5000, "!!float ''", "{[a]: b}", "*a", "\x00"])
+@pytest.mark.parametrize("value", ["!!int x", "!!bool x", "!!float ''", "{[a]: b}", "*a", "\x00"])
 def test_a_value_that_cannot_be_built_is_an_input_error(value: str) -> None:
     with pytest.raises(InputError, match="not YAML"):
         safe_yaml.load("f", f"a: {value}")

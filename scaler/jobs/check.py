@@ -1,0 +1,151 @@
+"""Find jobs that are valid, but can never run with this inventory. Nothing is contacted."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING
+from zoneinfo import ZoneInfo
+
+from oncalendar import BaseIterator, OnCalendarError
+
+from scaler.app.workers.scale import find_pool
+from scaler.errors import InputError
+from scaler.gateways.local import units
+from scaler.jobs import config_file, schedule
+from scaler.jobs.actions import AddNode, Reboot, RemoveNode, Scale, VerifyNodes
+from scaler.jobs.guards import outside_window
+from scaler.jobs.model import DAYS
+from scaler.model.clouds import BINARY
+from scaler.model.inventory import Cluster
+from scaler.plan.standby import pool_title
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.jobs.model import Job, NamedJob, Window
+    from scaler.model.clouds import CloudCluster
+
+# How many times of a schedule are compared with its window; even a yearly date has met each weekday by then.
+_TRIES = 40
+_SECOND = timedelta(seconds=1)
+
+
+def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputError], list[str]]:
+    """Return the mistakes in the jobs of ``cluster``, and warnings."""
+    try:
+        if not (path := config_file.find(cluster.directory)):
+            return [], []
+        jobs = config_file.read(cluster.directory, cluster.name, getattr(cluster.settings, "kind", BINARY))
+    except InputError as e:
+        return [e], []
+    mistakes, warnings = list[InputError](), list[str]()
+    for named in (each for each in jobs.named() if each.job.enabled):
+        where = f"{path}: jobs.{named.name}"
+        reasons = [*_schedule_problems(named, now), *_limit_problems(named.job)]
+        try:
+            reasons += _inventory_problems(named.job, cluster) if isinstance(cluster, Cluster) else ()
+        except InputError as e:
+            mistakes.append(InputError(f"{where}: {e.message}", hint=e.hint))
+        warnings += [f"{where} can never run as written: {why}" for why in reasons]
+        warnings += [f"{where}: {what}" for what in _empty_values(named.job)]
+    return mistakes, warnings
+
+
+def _schedule_problems(named: NamedJob, now: datetime) -> Iterator[str]:
+    job = named.job
+    # Schedule and window have the same zone, so its wall clock is enough.
+    start = now.astimezone(ZoneInfo(named.time_zone)).replace(tzinfo=UTC)
+    try:
+        expressions = schedule.calendar(job.schedule)
+        if (units.systemd_version() or 0) >= units.OLDEST_SYSTEMD and not all(map(_is_known_syntax, expressions)):
+            expressions = tuple(map(schedule.normalize, expressions))
+    except InputError as e:
+        yield e.message
+        return
+    # The library lacks some of systemd's syntax.
+    with suppress(OnCalendarError):
+        delay = timedelta(seconds=job.random_delay)
+        if not any(next(BaseIterator(each, start), None) for each in expressions):
+            yield f"schedule {job.schedule!r} has no time in the future"
+        elif job.window and not any(_meets_window(each, job.window, delay, start) for each in expressions):
+            yield f"schedule {job.schedule!r} is never due inside its window"
+
+
+def _is_known_syntax(expression: str) -> bool:
+    with suppress(OnCalendarError):
+        return bool(BaseIterator(expression, datetime.min.replace(tzinfo=UTC)))
+    return False
+
+
+def _meets_window(expression: str, window: Window, delay: timedelta, after: datetime) -> bool:
+    """Return whether a time of ``expression`` is inside ``window``, or at most ``delay`` before it."""
+    for _ in range(_TRIES):
+        due = next(BaseIterator(expression, after), None)
+        if due is None:
+            break
+        days = (datetime.combine(due.date() + timedelta(days=n), window.not_before, UTC) for n in range(len(DAYS) + 1))
+        opening = next(each for each in days if each > due and DAYS[each.weekday()] in window.days)
+        if not outside_window(window, due, "UTC") or opening - due <= delay:
+            return True
+        after = opening - delay - _SECOND
+    return False
+
+
+def _limit_problems(job: Job) -> Iterator[str]:
+    action, guards = job.action, job.guards
+    if getattr(action, "timeout", None) == 0:
+        yield "timeout is 0s, which the command refuses"
+    if guards.no_alert and not guards.alert_timeout:
+        yield "alert_timeout is 0s, so no_alert always times out"
+    hosts = getattr(action, "hosts", ())
+    if isinstance(action, AddNode | RemoveNode) and len(set(hosts)) < len(hosts):
+        yield "hosts has a name twice"
+    count = abs(action.change) if isinstance(action, Scale) else len(set(hosts))
+    if guards.max_change and count > guards.max_change and not getattr(action, "if_required", False):
+        yield f"it changes {count} nodes, and max_change is {guards.max_change}"
+
+
+def _inventory_problems(job: Job, cluster: Cluster) -> Iterator[str]:
+    """Yield what the hosts of ``cluster`` make impossible; raises InputError for an unknown pool."""
+    action, guards = job.action, job.guards
+    find_pool(cluster, getattr(action, "pool", None))
+    standby = {host.name for host in cluster.standby}
+    for name in getattr(action, "hosts", ()):
+        if (host := cluster.host_named(name)) is None:
+            yield f"{name} is not in {cluster.hosts_file}"
+        elif isinstance(action, AddNode | RemoveNode) and host in cluster.masters:
+            yield f"{name} is a master, and {action.do} is for workers"
+    masters = cluster.masters if cluster.settings.masters_are_nodes else ()
+    nodes = len(standby | {host.name for host in (*masters, *cluster.workers)})
+    if isinstance(action, Scale):
+        hosts = len(cluster.working(action.pool)) + len(cluster.waiting(action.pool))
+        yield from _size_problems(action, cluster, hosts)
+        # The guard counts neither the nodes that join nor the nodes that leave.
+        nodes -= max(0, hosts - action.size) if isinstance(action.size, int) else min(hosts, abs(action.change))
+    elif isinstance(action, AddNode | RemoveNode):
+        nodes -= len(set(action.hosts) & cluster.hosts().keys())
+    elif isinstance(action, Reboot) and not (action.hosts or action.if_required):
+        count = len(cluster.working(action.pool)) + (len(cluster.control_plane) if action.all else 0)
+        if guards.max_change and count > guards.max_change:
+            yield f"it reboots {count} hosts, and max_change is {guards.max_change}"
+    if guards.min_ready and guards.min_ready > nodes:
+        yield f"min_ready is {guards.min_ready}, and at most {nodes} nodes can count as Ready"
+
+
+def _size_problems(action: Scale, cluster: Cluster, hosts: int) -> Iterator[str]:
+    size, pools = action.size, cluster.settings.pools
+    names = [action.pool] if action.pool else list(pools)
+    members = [(pools[name], len(cluster.working(name)) + len(cluster.waiting(name))) for name in names]
+    least = sum(min(pool.min, count) for pool, count in members)
+    most = hosts - sum(max(0, count - pool.max) for pool, count in members if pool.max is not None)
+    if not (least <= size <= most if isinstance(size, int) else abs(action.change) <= most - least):
+        yield f"its size is {size}, and the inventory allows {pool_title(action.pool)} {least} to {most} workers"
+
+
+def _empty_values(job: Job) -> Iterator[str]:
+    if isinstance(job.action, VerifyNodes) and "hosts" in job.action.model_fields_set and not job.action.hosts:
+        yield "hosts is empty, so all workers are verified; if that is meant, delete the key"
+    for key in sorted(job.guards.model_fields_set):
+        if getattr(job.guards, key) is None:
+            yield f"{key} has no value, so the guard is off; if that is meant, delete the key"

@@ -1,0 +1,72 @@
+"""Apply a relative size, like ``workers: +2``, once, however many tries the job needs.
+
+The journal of the first try has the absolute size that was meant. Later tries ask only for the nodes that are missing.
+"""
+
+from __future__ import annotations
+
+from itertools import takewhile
+from typing import TYPE_CHECKING
+
+from scaler.engine import history
+from scaler.errors import BusyError
+from scaler.jobs.actions import Scale
+from scaler.plan.pool_plan import PoolPlan
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.jobs.actions import Action
+    from scaler.jobs.history import JobRecord
+
+
+class RelativeSize:
+    """The relative size of the job's run ``record``, which continues ``previous`` runs that were killed or stopped."""
+
+    def __init__(self, action: Scale, record: JobRecord, previous: Sequence[JobRecord]) -> None:
+        self._action, self._cluster, self._job = action, record.cluster, record.job
+        unsuccessful = takewhile(lambda each: each.result != "done" and each.action == record.action, previous[::-1])
+        since = min((each.began for each in unsuccessful if each.result in {"interrupted", "aborted"}), default=None)
+        runs = self._own_runs()
+        self._running = [run.name for run in runs if run.running]
+        self._earlier = {run.name for run in runs if run.is_copy or not (since and run.began and run.began >= since)}
+
+    def must_be_idle(self) -> None:
+        """Raise BusyError if a run of the job still holds the cluster's lock: the size is about to change."""
+        if self._running:
+            raise BusyError(
+                f"run {self._running[0]} of this job has not ended",
+                hint=f"nothing was changed; see its progress: scaler runs show {self._running[0]}",
+            )
+
+    def targets(self) -> list[int]:
+        """Return the absolute size of each try that began a change, oldest first."""
+        found = []
+        for plan in (run.plan for run in self._own_runs() if run.begun and run.name not in self._earlier):
+            if sizing := getattr(plan, "sizing", None):
+                found.append(sizing.wanted)
+            elif isinstance(plan, PoolPlan) and plan.wants.size is not None:
+                found.append(plan.wants.size)
+        return found
+
+    def rest(self, missing: int, record: JobRecord) -> Scale:
+        """Return the action for the ``missing`` nodes; it is negative if there are too many.
+
+        Others may have changed the size meanwhile, so the rest is limited to what the job has not done of its number.
+        """
+        change = self._action.change
+        if change > 0:
+            return self.by(max(0, min(missing, change - len(record.added))))
+        return self.by(min(0, max(missing, change + len(record.removed))))
+
+    def by(self, change: int) -> Scale:
+        """Return the action with another relative size."""
+        return self._action.model_copy(update={"to" if self._action.pool else "workers": f"{change:+}"})
+
+    def _own_runs(self) -> list[history.Run]:
+        return [run for run in history.runs(self._cluster) if run.job == self._job]
+
+
+def size_of(action: Action, record: JobRecord, previous: Sequence[JobRecord]) -> RelativeSize | None:
+    """Return the relative size of ``action``; None if it has none, and so can be repeated as it is."""
+    return RelativeSize(action, record, previous) if isinstance(action, Scale) and action.change else None
