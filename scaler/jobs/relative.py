@@ -9,7 +9,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from scaler.engine import history
-from scaler.errors import BusyError
+from scaler.errors import BusyError, GuardError, ScalerError
 from scaler.jobs.actions import Scale
 from scaler.plan.pool_plan import PoolPlan
 
@@ -31,8 +31,13 @@ class RelativeSize:
         self._running = [run.name for run in runs if run.running]
         self._earlier = {run.name for run in runs if run.is_copy or not (since and run.began and run.began >= since)}
 
-    def must_be_idle(self) -> None:
-        """Raise BusyError if a run of the job still holds the cluster's lock: the size is about to change."""
+    def must_be_idle(self, journals_error: ScalerError | None) -> None:
+        """Refuse if a run of the job has not ended, or if the journals of other machines could not be read."""
+        if journals_error:
+            raise GuardError(
+                f"cannot read whether another machine has begun to apply {self._action.size}: {journals_error.message}",
+                hint=f"nothing was changed; fix the cause, then: scaler job run {self._job}",
+            )
         if self._running:
             raise BusyError(
                 f"run {self._running[0]} of this job has not ended",

@@ -129,7 +129,7 @@ def begin(
     return JobRun(named, cluster, directory, clock, commands, say, ForwardedInterrupts(commands), record, deadline)
 
 
-def work(run: JobRun, previous: Sequence[JobRecord]) -> None:
+def work(run: JobRun, previous: Sequence[JobRecord], journals_error: ScalerError | None = None) -> None:
     """Run the job. Its result is in ``run.record``; no ScalerError is raised."""
     error: ScalerError | None = None
     with run.interrupts.listening():
@@ -138,7 +138,7 @@ def work(run: JobRun, previous: Sequence[JobRecord]) -> None:
             _check_guards(run)
             run.relative_size = relative.size_of(run.named.job.action, run.record, previous)
             if run.relative_size:
-                run.relative_size.must_be_idle()
+                run.relative_size.must_be_idle(journals_error)
             _resume(run)
             # The resumed run has applied a relative size.
             if not (run.relative_size and run.record.resumed):

@@ -132,10 +132,11 @@ def run(
     if commit:
         named = named.model_copy(update={"job": named.job.model_copy(update={"commit": True})})
     with job_history.locked(known.cluster, name):
+        journals_error = None
         if known.inventory:
             # The guards need the unfinished runs of all machines. The job's commands report an error of this.
             with any_opened(known.inventory) as session:
-                session.download_journals()
+                journals_error = session.download_journals().error
         interrupted = job_history.mark_interrupted(known.cluster, name)
         for record in interrupted:
             job_history.write(_notify(record, named, clock, say, send))
@@ -150,7 +151,7 @@ def run(
             scheduled=scheduled,
             last=previous[-1] if previous else None,
         )
-        runner.work(job_run, previous)
+        runner.work(job_run, previous, journals_error)
         reports.keep(job_run)
         record = _notify(job_run.record, named, clock, say, send)
         job_history.write(record, keep=named.job.keep)

@@ -66,10 +66,9 @@ def for_relative_size(hint: str, plan: object) -> str:
     wanted = sizing.wanted if sizing else wants and wants.size
     if wanted is None or not str(size).startswith(("+", "-")):
         return hint
-    option = f"--pool {shlex.quote(given['pool'])} --to" if given.get("pool") else "--workers"
-    again = (
-        f"{size} would be applied again, so repeat the command with the absolute size: scaler scale {option} {wanted}"
-    )
+    pool = given.get("pool")
+    command = f"scaler scale --pool {shlex.quote(pool)} --to {wanted}" if pool else f"scaler scale --workers {wanted}"
+    again = f"{size} would be applied again, so repeat the command with the absolute size: {command}"
     return "\n".join(filter(None, [hint, again]))
 
 

@@ -72,6 +72,7 @@ def job(machines: Controllers) -> Job:
 @pytest.fixture
 def managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Managed:
     found = Managed(tmp_path, monkeypatch)
+    monkeypatch.setattr("scaler.app.session.CloudSession", lambda _: found)
     found.cloud.add("web", 5)
     return found
 
@@ -126,6 +127,12 @@ def test_a_resumed_run_is_the_whole_change(
     assert (record.message, record.resumed, workers(machines)) == ("", run, expected)
 
 
+def test_a_job_is_refused_while_the_runs_of_other_machines_are_unknown(machines: Controllers, job: Job) -> None:
+    machines.kube.down = "connection refused"
+    record = job("workers: +2", RETRY)
+    assert (record.result, record.ran) == ("refused", ())
+
+
 def test_runs_resume_adds_only_the_planned_workers(machines: Controllers) -> None:
     machines.fakes.playbooks.fails["worker_install.yml", "w7"] = "disk full"
     run = machines.scaler("scale", "--workers", "+2", "--yes", exit_code=2)["data"]["run"]
@@ -148,13 +155,17 @@ def test_the_hint_after_a_partial_success_has_the_absolute_size(machines: Contro
 
 
 @pytest.mark.parametrize(("size", "expected"), [("+2", 7), ("-2", 3)])
-def test_a_killed_job_changes_a_cloud_pool_once(managed: Managed, tmp_path: Path, size: str, expected: int) -> None:
+@pytest.mark.parametrize("state", ["state", "other-machine"])
+def test_a_killed_job_changes_a_cloud_pool_once(
+    managed: Managed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, state: str, size: str, expected: int
+) -> None:
     job = Job(tmp_path, managed.clock)
     managed.cloud.after_write = kill
     with pytest.raises(PowerCutError):
         job(f"pool: web, to: {size}")
     managed.cloud.after_write = lambda: None
     managed.clock.sleep(100)
+    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / state))
     assert (job(f"pool: web, to: {size}").message, managed.layout()["web"][0]) == ("", expected)
 
 
