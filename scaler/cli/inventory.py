@@ -234,12 +234,11 @@ def check(cluster: Cluster, output: Format = Output.text) -> None:
         report.result(data, show, checked.error)
 
 
-def _check_jobs(cluster: SelfManaged | CloudCluster) -> None:
-    from scaler.jobs import config_file
-    from scaler.model.clouds import BINARY
+def _check_jobs(cluster: SelfManaged | CloudCluster) -> tuple[list[InputError], list[str]]:
+    from scaler.gateways.clock import SystemClock
+    from scaler.jobs import check as jobs
 
-    if config_file.find(cluster.directory):
-        config_file.read(cluster.directory, cluster.name, getattr(cluster.settings, "kind", BINARY))
+    return jobs.check(cluster, SystemClock().now())
 
 
 @commands.command("digests", epilog="Example: scaler inventory digests --cluster prod")

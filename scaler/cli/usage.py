@@ -14,6 +14,7 @@ from scaler import assets
 from scaler.cli.about import rejoin_words
 from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
+from scaler.cli.typed import WORDS
 
 if TYPE_CHECKING:
     from typer._click import Command, Context, HelpFormatter
@@ -72,6 +73,7 @@ class ScalerCommand(TyperCommand):
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         """Parse ``args``; for an option of another tool, suggest the one that does the same here."""
+        ctx.meta[WORDS] = tuple(args)
         try:
             return super().parse_args(ctx, args)
         except typer.BadParameter as e:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validator
 
 from scaler.model import versions
-from scaler.model.base import Value
+from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import TimeoutFactor
 from scaler.model.endpoints import join_host_port
 from scaler.model.hooks import Hook
@@ -51,7 +51,7 @@ FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(numbe
 _IF_SET: Any = Field(default=None, exclude_if=lambda value: value is None)
 
 
-class Connection(Value):
+class Connection(WrittenValue):
     """How Ansible and paramiko connect to a host; ``address`` can be a DNS name."""
 
     address: SshHost
@@ -147,7 +147,7 @@ class Host(Subject):
         return f"host {self.name} ({self.address})"
 
 
-class EtcdClient(Value):
+class EtcdClient(WrittenValue):
     """How scaler queries a member of etcd on its own host: files of that host, and whether 127.0.0.1 speaks TLS.
 
     ``bin_dir`` is where etcdctl is, if not in the cluster's ``bin_dir``; with ``in_pod``, in the member's container.
@@ -172,7 +172,7 @@ class EtcdClient(Value):
         return f"https://[{address}]:2379" if ":" in address else f"https://{address}:2379"
 
 
-class Settings(Value):
+class Settings(WrittenValue):
     """The cluster's variables; ``inventories/example/group_vars/all.yml`` explains them."""
 
     cluster_name: NodeName = Field(description="a name for the cluster, like prod")

@@ -48,21 +48,23 @@ class Checked(NamedTuple):
         return all_mistakes(self.mistakes) if self.mistakes else None
 
 
-def check(name: str, more: Callable[[Cluster | CloudCluster], object]) -> Checked:
-    """Check the inventory of cluster ``name``; ``more`` checks other files in its directory."""
+def check(name: str, more: Callable[[Cluster | CloudCluster], tuple[list[InputError], list[str]]]) -> Checked:
+    """Check the inventory of cluster ``name``; ``more`` returns mistakes and warnings of other files beside it."""
     try:
         if managed := read_managed(name):
-            return Checked(managed, _errors([partial(more, managed)]))
+            other_mistakes, other_warnings = more(managed)
+            return Checked(managed, tuple(other_mistakes), warnings=tuple(other_warnings))
         found = inspect(name)
     except InputError as e:
         return Checked(None, (e,))
     cluster = found.cluster
     if cluster is None:
         return Checked(None, tuple(found.errors), (), tuple(found.warnings), found.ignored)
-    mistakes = (*found.mistakes, *_errors([*_checks(cluster), partial(more, cluster)]))
+    other_mistakes, other_warnings = more(cluster)
+    mistakes = (*found.mistakes, *_errors(_checks(cluster)), *other_mistakes)
     # Before init, hosts on standby may be meant as masters, and the endpoint can still change.
     several = len(cluster.masters) > 1 or (cluster.standby and not cluster.settings.admin_kubeconfig.exists())
-    warnings = (*found.warnings, *(single_master_warnings(cluster) if several else ()))
+    warnings = (*found.warnings, *(single_master_warnings(cluster) if several else ()), *other_warnings)
     if not found.mistakes:
         warnings += tuple(networks.warnings(cluster))
     return Checked(cluster, mistakes, () if mistakes else tuple(_todo(cluster)), warnings, found.ignored)

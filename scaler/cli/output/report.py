@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 import typer
 from typer._click.globals import get_current_context
 
-from scaler.cli import unused_options
+from scaler.cli import typed, unused_options
 from scaler.cli.output import hints
 from scaler.errors import AbortedError, ScalerError
 from scaler.model.summaries import shown
@@ -115,6 +115,8 @@ class Report:
         if error and self.commit_error:
             self.warn(self.commit_error.with_hint)
         error = error or self.commit_error
+        if error:
+            error.hint = hints.for_relative_size(error.hint, self.confirmed_plan)
         if self.output is Output.text:
             try:
                 show()
@@ -182,7 +184,7 @@ def reporting(
     report = Report(command, output, plan=plan, yes=yes, verbose=verbose, commit=commit)
     try:
         if context := get_current_context(silent=True):
-            for warning in unused_options.warnings(command, context):
+            for warning in (*typed.check(context), *unused_options.warnings(command, context)):
                 report.warn(warning)
         yield report
     except ScalerError as e:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import ast
+import re
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -81,7 +84,11 @@ class InventoryEntries:
         for line in sorted(file.content, key=file.effective_line):
             place = f"{path}:{line.number + 1}"
             if line.kind == "hosts":
-                own = [_of_text(name, place, value) for name, value in variables_of(line).items()]
+                last = variables_of(line)
+                for name, _, value in (word.partition("=") for word in line.words[1:]):
+                    if value != last[name] and name in variables.all_names():
+                        raise InputError(f"{place}: {name} is defined twice", hint="delete the value that is wrong")
+                own = [_of_text(name, place, value) for name, value in last.items()]
                 self.hosts.append(HostEntry(line.name, line.group, place, own))
             elif line.kind == "children":
                 self.children.append(Child(line.child, line.group, place))
@@ -125,10 +132,19 @@ class YamlDocument:
         self._must_be_a_map(node, what)
         own = [(key, value) for key, value in pairs(node) if str(key.value) in variables.all_names()]
         self._must_be_unique(own, deep=True)
-        for name, value in (each for key, inside in own for each in _texts(key.value, inside)):
+        merged = self._merged(node)
+        used = [(name, value) for name, (_, value) in merged if name in variables.all_names()]
+        for name, value in (each for key, inside in used for each in _texts(key, inside)):
             if value.tag in _NOT_TEXT and str(safe_yaml.load(self._path, value.value)) != value.value:
                 raise InputError(f"{self._place(value)}: {name}: is read as {_NOT_TEXT[value.tag]}: put it in quotes")
-        return [WrittenVariable(name, place, value, _size(value)) for name, (place, value) in self._merged(node)]
+        for name, value in (each for key, inside in used for each in _scalars(key, inside)):
+            # The mode of a file is meant as an octal number.
+            if (kind := safe_yaml.misread_as(value)) and not name.lower().endswith("mode"):
+                raise InputError(
+                    f"{self._place(value)}: {name}: is read as {kind}",
+                    hint="write a number without a leading 0, a duration like 1h30m, and text in quotes",
+                )
+        return [WrittenVariable(name, place, value, _size(value)) for name, (place, value) in merged]
 
     def items(self, node: Any, what: str) -> dict[str, tuple[str, Any]]:  # noqa: ANN401 - as above
         """Return FILE:LINE and the value of each key in the map ``node``."""
@@ -172,7 +188,11 @@ class YamlDocument:
 
 
 def _of_text(name: str, place: str, value: str) -> WrittenVariable:
-    # Ansible reads the text as a Python literal, which can be a list.
+    # Ansible reads the text as a Python literal, which can be a number or a list.
+    if name in _TEXT_VARIABLES and re.fullmatch(r"[-+]?\d[\d_.a-fox]*", value, re.IGNORECASE):
+        with suppress(ValueError, SyntaxError):
+            if str(ast.literal_eval(value)) != value:
+                raise InputError(f"{place}: {name}: is read as a number: put it in quotes, beside a host in two pairs")
     return WrittenVariable(name, place, value, 1 + value.count(",") + len(value) // _CHARACTERS)
 
 
@@ -180,7 +200,18 @@ def _texts(name: str, node: yaml.Node) -> Iterator[tuple[str, yaml.ScalarNode]]:
     """Return the values of variable ``name`` that may be numbers, but are used as text: 1.30 must not become 1.3."""
     labels = (pair for _, pool in pairs(node) for pair in pairs(value_of(pool, "labels"))) if name == "pools" else ()
     found = [(name, node)] if name in _TEXT_VARIABLES else [(f"label {key.value}", value) for key, value in labels]
+    found += [(f"pool {key.value}", key) for key, _ in pairs(node)] if name == "pools" else []
     return ((what, value) for what, value in found if isinstance(value, yaml.ScalarNode))
+
+
+def _scalars(name: str, node: yaml.Node) -> Iterator[tuple[str, yaml.ScalarNode]]:
+    """Yield each scalar in the value of variable ``name``, with its path."""
+    if isinstance(node, yaml.ScalarNode):
+        yield name, node
+    for each in node.value if isinstance(node, yaml.SequenceNode) else ():
+        yield from _scalars(name, each)
+    for key, value in pairs(node):
+        yield from _scalars(f"{name}.{key.value}", value)
 
 
 def _maps(node: yaml.Node) -> Iterator[yaml.Node]:
