@@ -547,7 +547,7 @@ class History:
             return self._after_rollback(run, plan.rolls_back)
         undoable = any(self._is_undoable(run, plan, host) for host in self.incomplete_hosts(run))
         # A run that has failed once may never succeed.
-        ending = f"; {abandon_hint(run.name)}" if run.status == "failed" else ""
+        ending = f"; {abandon_hint(run.name)}" if run.status == "failed" and not plan.creates_cluster else ""
         return plan.next_commands(run.name, undoable=undoable) + ending if unfinished else ""
 
     def _after_rollback(self, rollback: Run, name: str) -> str:
