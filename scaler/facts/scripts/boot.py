@@ -112,7 +112,11 @@ def reboot_required() -> Optional[bool]:
         return True
     program = shutil.which("needs-restarting", path=PROGRAMS_IN)
     if program:
-        return {0: False, 1: True}.get(subprocess.call([program, "-r"], stdout=subprocess.DEVNULL))
+        done = subprocess.run([program, "-r"], stdout=subprocess.PIPE, env=dict(os.environ, LC_ALL="C"))
+        # dnf also exits with 1 after any error.
+        if done.returncode == 1 and b"Reboot is required" in done.stdout:
+            return True
+        return None if done.returncode else False
     return False if shutil.which("dpkg") or shutil.which("zypper") else None
 
 
