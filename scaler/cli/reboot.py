@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -122,14 +123,16 @@ def repair(
 ) -> None:
     """Reboot or replace workers that are NotReady.
 
-    Reboot each once; replace it from standby if it does not recover, or fails again within a day. Cordoned nodes and
-    those with the annotation scaler.dev/no-repair are skipped. A host that does not answer needs power settings.
+    Reboot each once; replace it from standby if it does not recover, or fails again within a day. The plan names every
+    host that may be changed. Cordoned nodes, hosts of unfinished runs and nodes with the annotation
+    scaler.dev/no-repair are skipped. A host that does not answer needs power settings.
 
     Exit code 0: nothing is left to repair now. 2: some are repaired. 4: a worker needs an operator. 5: too many
     workers are NotReady. 9: a replacement failed.
     """
     with reporting("repair", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.reboot import repair as use_case
+        from scaler.jobs import limits
         from scaler.model.durations import of_option
 
         report.prepare = prepare_hosts
@@ -139,9 +142,8 @@ def repair(
         how = use_case.RepairOptions(
             pool or None, of_option("--after", after), max_unhealthy, of_option("--boot-timeout", boot_timeout), drain
         )
-        change_in_rounds(
-            report, cluster, "repair", lambda session, done: use_case.next_plan(session, how, done, progress=report.say)
-        )
+        prepare = partial(use_case.next_plan, how=how, must_allow=limits.must_allow, progress=report.say)
+        change_in_rounds(report, cluster, "repair", prepare)
 
 
 def register(app: typer.Typer) -> None:

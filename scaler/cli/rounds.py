@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import typer
 
 from scaler.cli.run_change import on_hosts, perform, read_inventory, repeat_if_stale
-from scaler.errors import AbortedError, PartialError, ScalerError, StepError
+from scaler.errors import AbortedError, GuardError, PartialError, ScalerError, StepError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -16,6 +16,18 @@ if TYPE_CHECKING:
     from scaler.cli.output.report import Report
     from scaler.engine.run import Outcome
     from scaler.plan.plan import Plan
+
+
+def perform_round(report: Report, session: Session, wanted: Plan, confirmed: Plan | None) -> Outcome | None:
+    """Perform ``wanted``. After the ``confirmed`` first plan nobody is prompted, and any other host is refused."""
+    if confirmed:
+        if others := {host.name for host in wanted.hosts} - confirmed.named_hosts:
+            raise GuardError(
+                f"not changed, since the confirmed plan did not name them: {', '.join(sorted(others))}",
+                hint="run the same command again",
+            )
+        report.yes = True
+    return perform(report, session, wanted)
 
 
 def change_in_rounds(
@@ -35,13 +47,12 @@ def change_in_rounds(
             if any(wanted.steps == plan.steps for plan, _ in rounds):
                 raise StepError(f"{wanted.hosts[-1].name}: the last run had no lasting effect", hint="scaler status")
             before, committed = report.installer, report.committed
-            rounds.append((wanted, perform(report, session, wanted)))
+            rounds.append((wanted, perform_round(report, session, wanted, rounds[0][0] if rounds else None)))
             report.committed = report.committed or committed
             # The installer's inventory needs the lines of all rounds.
             if before:
                 now = report.installer
                 report.installer = now.model_copy(update={"lines": before.lines + now.lines}) if now else before
-            report.yes = True
 
     error = None
     try:
@@ -62,6 +73,11 @@ def _report(report: Report, rounds: Sequence[tuple[Plan, Outcome | None]], error
     data: dict[str, Any] = {**results[-1], "changed": any(each["changed"] for each in results)}
     data |= {key: [x for each in results for x in each.get(key, ())] for key in ("added", "removed", "rebooted")}
     data |= {key: {k: v for each in results for k, v in each[key].items()} for key in ("failed", "later")}
+    first, last = rounds[0][0], rounds[-1][0]
+    if first.candidates:
+        data["plan"] |= first.model_dump(mode="json", include={"candidates"})
+    # An empty last plan names the hosts that are left as they are.
+    data["warnings"] = [*(x for each in results for x in each["warnings"]), *(last.warnings if last.empty else ())]
     if error and (data["removed"] or data["rebooted"]) and not isinstance(error, AbortedError):
         error = PartialError(error.message, hint=error.hint)
 

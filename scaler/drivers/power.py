@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import json
 import re
+import ssl
 import time
 from contextlib import closing, suppress
 from http import HTTPStatus
-from ssl import SSLCertVerificationError
 from typing import TYPE_CHECKING, Literal
+from uuid import UUID
 
 from scaler import extras
-from scaler.errors import InputError, ScalerError, StepError, UnreachableError
-from scaler.gateways.clock import wait_while
+from scaler.errors import InputError, PreflightError, ScalerError, StepError, UnreachableError
+from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.local import process
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import factor, limit_text, scaled
+from scaler.model import system_uuid
 from scaler.model.power import PowerReading
 
 if TYPE_CHECKING:
@@ -25,13 +27,35 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.power import Power, PowerState
 
-Request = Literal["state", "on", "off"]
+Request = Literal["state", "uuid", "on", "off"]
 # For one request, and then for the BMC to report the new state.
 SECONDS = 60.0
 EVERY = 2.0
 _AT_ONCE = 50
 _ADDRESS = "check power_address, and the network to the BMC"
 _LOGIN = "check power_user and power_password, and that the user may switch the power"
+_QUERIES = {"state": "report the power state", "uuid": "report the system UUID"}
+_REPEAT_SECONDS = 10.0
+# Get System GUID as raw bytes: what "mc guid" prints depends on the version of ipmitool.
+_IPMI_QUERIES = {"state": ("chassis", "power", "status"), "uuid": ("raw", "0x06", "0x37")}
+# Any completion code except busy, timeout, firmware update and initialization.
+_IPMI_UNSUPPORTED = re.compile(r"cmd=0x37 rsp=0x(?!c0|c3|d1|d2)")
+
+
+class WrongMachineError(PreflightError):
+    """The power settings of a host name the BMC of another machine."""
+
+
+def must_be_same_machine(cluster: Cluster, host: Host, uuid: str) -> None:
+    """Raise WrongMachineError if the BMC has another system UUID than ``uuid``, ScalerError if the BMC fails."""
+    if _power(host).power == "command" or not system_uuid.encodings(uuid):
+        return
+    reported = _request(cluster, host, "uuid", SECONDS)
+    if system_uuid.differ(reported, uuid):
+        raise WrongMachineError(
+            f"{title(host)} belongs to another machine: the BMC has system UUID {reported}, {host.name} has {uuid}",
+            hint=f"correct the power_address of {host.name} in the inventory",
+        )
 
 
 def state(cluster: Cluster, host: Host, seconds: float | None = None) -> PowerState:
@@ -80,6 +104,18 @@ def switch_off(cluster: Cluster, host: Host, clock: Clock) -> None:
             raise ignored(host, "off")
 
 
+def switch_on(cluster: Cluster, host: Host, clock: Clock) -> None:
+    """Request "on" until ``host`` is reported as on: a BMC can be busy after it cut the power. Raises ScalerError."""
+
+    def attempt() -> None:
+        if read(cluster, host).state != "on":
+            switch(cluster, host, "on")
+            if state(cluster, host) != "on":
+                raise ignored(host, "on")
+
+    retry(clock, attempt, when=lambda _: True, seconds=SECONDS, pause=lambda _: _REPEAT_SECONDS)
+
+
 def wait_until_off(cluster: Cluster, host: Host, clock: Clock, seconds: float) -> bool:
     """Return whether ``host`` is reported as off within ``seconds``."""
     return not wait_while(clock, lambda: read(cluster, host).state != "off", timeout=seconds, every=EVERY)
@@ -121,7 +157,7 @@ def _request(cluster: Cluster, host: Host, request: Request, seconds: float) -> 
         return answer
     password = power.power_password.get_secret_value()
     why = process.last_words(answer.message.replace(password, "***") if password else answer.message)
-    what = "report the power state" if request == "state" else f"power {request}"
+    what = _QUERIES.get(request, f"power {request}")
     kind = UnreachableError if isinstance(answer, UnreachableError) else StepError
     hint = answer.hint or ("repair the program" if power.power == "command" else _ADDRESS)
     raise kind(f"{title(host)} failed to {what}: {why}", hint=hint)
@@ -135,15 +171,20 @@ def _redfish(power: Power, request: Request, seconds: float) -> str:
     base = f"{power.url.scheme}://{power.url.netloc}"
     verify = str(power.power_ca) if power.power_ca else not power.power_insecure
     limits = {"server_side_retries": 1, "connect_timeout": scaled(10), "default_request_timeout": scaled(seconds + 1)}
+    if request not in _QUERIES:
+        # sushy's defaults, for iLO and iDRAC, which refuse requests for a moment after an operation.
+        limits |= {"server_side_retries": 10, "server_side_retries_delay": 3}
     connector = sushy.connector.Connector(base, verify=verify, **limits)
     # A BMC is not behind the proxy of this machine.
     connector._session.trust_env = False  # noqa: SLF001
+    if power.power_ca:
+        connector._session.get_adapter(base).init_poolmanager(1, 1, ssl_context=_lenient_tls())  # noqa: SLF001
     # Not a session: a BMC has few, and one that a killed run leaves stays open.
     login = sushy.auth.BasicAuth(power.power_user.encode(), power.power_password.get_secret_value().encode())
     try:
         with closing(connector):
             system = sushy.Sushy(base, auth=login, connector=connector).get_system(power.url.path or None)
-            if request != "state":
+            if request not in _QUERIES:
                 system.reset_system(sushy.ResetType.ON if request == "on" else sushy.ResetType.FORCE_OFF)
     except sushy.exceptions.UnknownDefaultError as e:
         hint = f"name the system in power_address: {base}/redfish/v1/Systems/ID"
@@ -151,15 +192,29 @@ def _redfish(power: Power, request: Request, seconds: float) -> str:
     except sushy.exceptions.HTTPError as e:
         hints = {HTTPStatus.UNAUTHORIZED: _LOGIN, HTTPStatus.FORBIDDEN: _LOGIN, HTTPStatus.NOT_FOUND: _ADDRESS}
         hint = hints.get(e.status_code, "see the BMC's event log")
-        raise StepError(f"HTTP status {e.status_code}: {e.detail or 'no message'}", hint=hint) from e
+        details = e.extended_info if isinstance(e.extended_info, list) else [e.extended_info or {}]
+        ids = "".join(f" ({each['MessageId']})" for each in details if "MessageId" in each)
+        raise StepError(f"HTTP status {e.status_code}: {e.detail or 'no message'}{ids}", hint=hint) from e
     except sushy.exceptions.ConnectionError as e:
         cause: BaseException = e
         while cause.__context__:
             cause = cause.__context__
         tls = "set power_ca to the CA of its certificate, or power_insecure: true"
-        raise UnreachableError(str(cause), hint=tls if isinstance(cause, SSLCertVerificationError) else _ADDRESS) from e
+        raise UnreachableError(
+            str(cause), hint=tls if isinstance(cause, ssl.SSLCertVerificationError) else _ADDRESS
+        ) from e
+    if request == "uuid":
+        return str(system.uuid or "")
     # A machine that is powering off still runs.
     return "" if system.power_state is None else "off" if system.power_state is sushy.PowerState.OFF else "on"
+
+
+def _lenient_tls() -> ssl.SSLContext:
+    """Return a context that verifies like the API client, without the strict X.509 checks of Python 3.13."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.hostname_checks_common_name = False
+    return context
 
 
 def _ipmi(cluster: Cluster, host: Host, request: Request, seconds: float) -> str:
@@ -167,11 +222,15 @@ def _ipmi(cluster: Cluster, host: Host, request: Request, seconds: float) -> str
     process.must_exist("power ipmi", "ipmitool", cluster.directory)
     argv = ["ipmitool", "-I", "lanplus", "-H", str(power.url.hostname), "-p", str(power.url.port or 623)]
     argv += ["-U", power.power_user, "-E", "-N", "2", "-R", "2", *power.power_ipmi_options]
-    argv += ["chassis", "power", "status" if request == "state" else request]
+    argv += _IPMI_QUERIES.get(request, ("chassis", "power", request))
     done = process.call(argv, "", seconds, cluster.directory, IPMITOOL_PASSWORD=power.power_password.get_secret_value())
-    if done.status != 0:
+    if done.status != 0 and not _IPMI_UNSUPPORTED.search(done.err):
         # ipmitool has the same message for a wrong password and for no answer.
         raise StepError(done.err.strip() or done.out, hint=f"{_ADDRESS}; {_LOGIN}")
+    if request == "uuid":
+        with suppress(ValueError):
+            return str(UUID(bytes_le=bytes.fromhex(done.out)))
+        return ""
     found = re.search(r"^Chassis Power is (\w+)$", done.out, re.MULTILINE)
     return found[1] if found else ""
 

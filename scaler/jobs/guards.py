@@ -42,17 +42,22 @@ def outside_window(window: Window | None, now: datetime, zone: str) -> str:
 
 
 class NodeChange(NamedTuple):
-    """How many nodes a plan adds, removes and reboots; the most that it reboots at a time are ``down``."""
+    """How many nodes a plan adds, removes and reboots; the most that it reboots at a time are ``down``.
+
+    ``unhealthy`` of the removed nodes are not Ready. ``others`` are the nodes that the job changes in other runs.
+    """
 
     added: int = 0
     removed: int = 0
     rebooted: int = 0
     down: int = 0
+    unhealthy: int = 0
+    others: int = 0
 
     @property
     def nodes(self) -> int:
         """Return how many nodes it changes."""
-        return self.added + self.removed + self.rebooted
+        return self.added + self.removed + self.rebooted + self.others
 
 
 class UnfinishedRun(Protocol):
@@ -71,18 +76,46 @@ class UnfinishedRun(Protocol):
         """Return the change that it makes."""
 
 
-def planned_change(data: Mapping[str, Any]) -> NodeChange:
-    """Return the change of the plan in an envelope's ``data``. The plan for a pool has sizes, all others have hosts."""
+def planned_hosts(data: Mapping[str, Any]) -> set[str]:
+    """Return the hosts, or pools and machines, that any run of the command planned in ``data`` may change.
+
+    Hosts that only get names and routes of other nodes are left out.
+    """
     plan = data.get("plan") or {}
+    later = {name for name, effects in plan.get("candidates", {}).items() if set(effects) != {"edit-entries"}}
+    return later | _acted_on(plan)
+
+
+def _acted_on(plan: Mapping[str, Any]) -> set[str]:
+    return {host for step in plan.get("steps") or () for host in step["hosts"]}
+
+
+def planned_change(data: Mapping[str, Any], changed: Iterable[str] = ()) -> NodeChange:
+    """Return the change of the command planned in an envelope's ``data``, with the nodes ``changed`` before.
+
+    Each worker that a repair names counts at once; a host on standby counts when a run needs it.
+    """
+    plan = data.get("plan") or {}
+    own = _acted_on(plan)
+    broken = {name for name, effects in plan.get("candidates", {}).items() if "replace-unhealthy" in effects}
+    change = _change_of_run(plan)
+    return change._replace(unhealthy=min(change.removed, len(broken & own)), others=len(broken.union(changed) - own))
+
+
+def _change_of_run(plan: Mapping[str, Any]) -> NodeChange:
+    """Return the change of one run. The plan for a pool has sizes, all others have hosts."""
     wants = plan.get("wants") or {}
     size, before = wants.get("size"), wants.get("before")
     if size is not None and before is not None:
         return NodeChange(max(0, size - before), max(0, before - size))
-    acted_on = {host for step in plan.get("steps") or () for host in step["hosts"]}
+    acted_on = _acted_on(plan)
     hosts = [host["name"] for host in plan.get("hosts") or () if host["name"] in acted_on]
     if plan.get("reboot"):
         drained = (len(step["hosts"]) for step in plan["steps"] if step["step"] == "nodes_drained")
         return NodeChange(rebooted=len(hosts), down=max(drained, default=0))
+    if any(step["step"] == "hosts_fenced" for step in plan.get("steps") or ()):
+        # A host is fenced only to be replaced.
+        return NodeChange(added=len(hosts), removed=len(hosts))
     if not plan.get("leaves"):
         return NodeChange(added=len(hosts))
     joins = set(plan.get("joins") or ())
@@ -131,6 +164,7 @@ def exceeds_max_change(guards: Guards, planned: NodeChange) -> str:
     if guards.max_change is None or planned.nodes <= guards.max_change:
         return ""
     what = f"reboot {planned.rebooted}" if planned.rebooted else f"add {planned.added}, remove {planned.removed}"
+    what += f", and {planned.others} in other runs" if planned.others else ""
     return f"it would change {planned.nodes} nodes ({what}), and max_change is {guards.max_change}"
 
 
@@ -140,10 +174,11 @@ def below_min_ready(guards: Guards, planned: NodeChange, health: Health | None) 
         return ""
     if health is None or health.ready is None:
         return f"the number of Ready nodes is unknown, and min_ready is {guards.min_ready}"
-    left = health.ready - planned.removed - planned.down
+    removed = planned.removed - planned.unhealthy
+    left = health.ready - removed - planned.down
     if left >= guards.min_ready:
         return ""
-    leaving = f", {planned.removed} of them would leave" if planned.removed else ""
+    leaving = f", {removed} of them would leave" if removed else ""
     leaving += f", {planned.down} of them would reboot at a time" if planned.down else ""
     return f"{health.ready} nodes are Ready{leaving}, and min_ready is {guards.min_ready}"
 

@@ -14,6 +14,7 @@ from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
 from scaler.model.preparation import Preparation
 from scaler.model.worker_model import WorkerModel
+from scaler.plan.candidates import Candidates, Effect
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.pods import Leaving
 from scaler.plan.standby import Sizing
@@ -219,7 +220,8 @@ class Plan(AnyPlan):
     for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks`` are put on
     the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
     ``endpoint_moves`` are the changes of scaler's own settings that name a leaving master. ``balancer_files`` are the
-    files of existing load balancers that are edited.
+    files of existing load balancers that are edited. ``candidates`` are the hosts that later runs of the same command
+    may change.
     """
 
     hosts: tuple[Host, ...]
@@ -241,6 +243,16 @@ class Plan(AnyPlan):
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
+    candidates: Candidates = Field(default={}, exclude_if=lambda hosts: not hosts)
+
+    @property
+    def named_hosts(self) -> set[str]:
+        """Return the names of the plan's hosts and candidates."""
+        return {*(host.name for host in self.hosts), *self.candidates}
+
+    def allows(self, name: str, effect: Effect) -> bool:
+        """Return whether the host called ``name`` is a candidate for ``effect``."""
+        return effect in self.candidates.get(name, ())
 
     def host(self, name: str) -> Host:
         """Return the host called ``name``."""

@@ -70,7 +70,10 @@ def powered(cluster: Cluster, tmp_path: Path) -> Iterator[Cluster]:
     vault = [str(Path(sys.executable).with_name("ansible-vault")), "encrypt_string"]
     password = run(vault, stdin=bmc.PASSWORD, env=cluster.environment).out
     cables = {name: Cable(cluster.hosts[name]) for name in POOL}
-    with bmc.redfish(tmp_path, cables) as by_redfish, bmc.ipmi(cables["n2"]) as by_ipmi:
+    # The system UUIDs, as kubelets read them.
+    read = ["sh", "-c", "cat /sys/class/dmi/id/product_uuid || cat /etc/machine-id"]
+    uuids = {name: cluster.hosts[name].exec(read).out.strip() for name in POOL}
+    with bmc.redfish(tmp_path, cables, uuids) as by_redfish, bmc.ipmi(cables["n2"]) as by_ipmi:
         try:
             cluster.variables.write_text(variables + VARIABLES.format(calls=tmp_path / "calls", password=password))
             document = YAML().load(hosts)
@@ -139,6 +142,22 @@ def test_a_job_switches_two_machines_off_and_the_autoscaler_brings_one_back(powe
     calls = [json.loads(line) for line in (tmp_path / "calls").read_text().splitlines()]
     actions = [each["action"] for each in calls if each["host"]["name"] == "n2"]
     assert actions == ["before-add", "before-drain", "after-remove", "before-add"]
+
+
+def test_a_worker_that_does_not_answer_is_power_cycled_only_by_its_own_bmc(powered: Cluster) -> None:
+    succeeds(powered, "add-node", "n1", "--yes")
+    powered.hosts["n1"].kill()
+    wait_until(lambda: "NotReady" in powered.kubectl("get", "node/n1"), "n1 is not Ready", timeout=120)
+    correct = powered.inventory.read_text()
+    document = YAML().load(correct)
+    groups = document["all"]["children"]
+    n1, n3 = groups["workers"]["hosts"]["n1"], groups["standby"]["hosts"]["n3"]
+    n1["power_address"], n3["power_address"] = n3["power_address"], n1["power_address"]
+    YAML().dump(document, powered.inventory)
+    code, result = powered.change("repair", "--after", "1s", "--boot-timeout", "30s")
+    assert (code, "UUID" in result["error"]["message"], running(powered)) == (4, True, ["n2", "n3"]), result
+    powered.inventory.write_text(correct)
+    assert succeeds(powered, "repair", "--after", "1s", "--yes")["rebooted"] == ["n1"]
 
 
 def test_the_volume_of_a_lost_host_that_is_off_detaches_at_once(powered: Cluster) -> None:

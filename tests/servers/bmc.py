@@ -53,9 +53,11 @@ class Box:
 
 
 @contextmanager
-def redfish(directory: Path, machines: Mapping[str, Wired]) -> Iterator[dict[str, dict[str, Any]]]:
+def redfish(
+    directory: Path, machines: Mapping[str, Wired], uuids: Mapping[str, str] | None = None
+) -> Iterator[dict[str, dict[str, Any]]]:
     """Serve ``machines`` as the systems of one BMC; yield the variables of each in an inventory."""
-    ids = {str(uuid.uuid5(uuid.NAMESPACE_DNS, name)): name for name in machines}
+    ids = {str(uuid.UUID(uuids[name]) if uuids else uuid.uuid5(uuid.NAMESPACE_DNS, name)): name for name in machines}
 
     class Systems(FakeDriver):  # type: ignore[misc]
         def get_power_state(self, identity: str) -> str:

@@ -7,27 +7,32 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.workers import replace
+from scaler.app.workers.candidates import with_replacements
 from scaler.app.workers.scale import find_pool
 from scaler.drivers import power
+from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.facts import boot
 from scaler.gateways import kube
-from scaler.gateways.ssh import LoginError, is_away
+from scaler.gateways.ssh import LoginError, is_away, on_each
 from scaler.model.names import NUMBER_OR_SHARE
 from scaler.model.summaries import as_lines, host_list
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
 from scaler.plan.recipes import reboot, together
+from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
-    from scaler.model.state import Node
+    from scaler.model.state import ClusterState, Node
+    from scaler.plan.candidates import Effect
 
 SKIP_ANNOTATION = "scaler.dev/no-repair"
 # A node that fails within this time after its reboot is replaced: otherwise it could be rebooted without end.
@@ -51,42 +56,143 @@ def limit(text: str, workers: int) -> int:
     return int(found[1]) if found[1] else max(1, workers * int(found[2]) // 100)
 
 
-def next_plan(session: Session, how: RepairOptions, done: Sequence[Plan], *, progress: Callable[[str], None]) -> Plan:
-    """Return the next plan for an unhealthy worker, after those that are ``done``; it is empty if none needs one.
+class _Broken(NamedTuple):
+    """A worker that is due for repair: whether a repair has ``rebooted`` it, and whether SSH ``answers``."""
 
+    host: Host
+    node: Node
+    rebooted: bool
+    answers: bool
+
+    @property
+    def effects(self) -> tuple[Effect, ...]:
+        """Return all that may happen to the worker; a host that answers now may hang after its reboot."""
+        possible: dict[Effect, bool] = {"reboot": not self.rebooted, "cut-power": self.host.power is not None}
+        return (*(effect for effect, may in possible.items() if may), "replace-unhealthy")
+
+
+@dataclass
+class _Triage:
+    """The unhealthy workers: ``due`` for repair, ``refused`` with an error, or skipped with ``warnings``."""
+
+    due: list[_Broken] = field(default_factory=list)
+    refused: dict[str, ScalerError] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
+
+    @property
+    def lines(self) -> list[str]:
+        """Return the refusals and the warnings."""
+        errors = (f"{name} is not Ready and cannot be repaired: {e.with_hint}" for name, e in self.refused.items())
+        return [*errors, *self.warnings]
+
+
+def next_plan(
+    session: Session,
+    done: Sequence[Plan],
+    *,
+    how: RepairOptions,
+    must_allow: Callable[[Session, Plan, Sequence[Plan]], None],
+    progress: Callable[[str], None],
+) -> Plan:
+    """Return the next plan for an unhealthy worker, after the plans ``done``; it is empty if no worker needs one.
+
+    Later plans change only candidates of the first plan. ``must_allow`` raises GuardError for a plan that is too large.
     Raises GuardError if too many are unhealthy, and PreflightError if only workers are left that need an operator.
     """
     find_pool(session.cluster, how.pool)
-    cluster, state, now = session.cluster, kube.inspect(session.kube), session.clock.now()
-    workers = [(host, node) for host in cluster.working(how.pool) if (node := state.node(host.name))]
-    unhealthy = [(host, node) for host, node in workers if not node.ready]
-    if len(unhealthy) > limit(how.max_unhealthy, len(workers)):
+    cluster, state, busy = session.cluster, kube.inspect(session.kube), _unfinished_runs(session)
+    triage = _triage(session, state, how, done, busy)
+    excluded = {*busy, *(host.name for host in cluster.waiting() if done and not done[0].allows(host.name, "join"))}
+    for number, worker in enumerate(triage.due):
+        name, rest = worker.host.name, {each.host.name: each.effects for each in triage.due[number:]}
+        if done and not all(done[0].allows(name, effect) for effect in worker.effects):
+            triage.refused[name] = PreflightError("it is not in the confirmed plan", hint="run the same command again")
+            continue
+        candidates = done[0].candidates if done else with_replacements(session, state, rest, excluded)
+        try:
+            plan = _plan(session, worker, how, excluded, progress)
+            plan = plan.model_copy(update={"candidates": candidates, "warnings": (*plan.warnings, *triage.lines)})
+            must_allow(session, plan, done)
+        except (PreflightError, InputError, GuardError) as e:
+            triage.refused[name] = e
+        else:
+            return plan
+    if triage.refused:
+        guarded = all(isinstance(e, GuardError) for e in triage.refused.values())
+        raise (GuardError if guarded else PreflightError)(as_lines(triage.lines))
+    return Plan(change=reboot.REPAIR, cluster=cluster.name, hosts=(), steps=(), warnings=tuple(triage.lines), makes="")
+
+
+def _unfinished_runs(session: Session) -> dict[str, history.Run]:
+    """Return the unfinished run of each host, except for the replacements that a repair began and will continue."""
+    known = history.History(history.runs(session.name))
+    return {
+        name: run
+        for run in known.unfinished()
+        if not (isinstance(run.plan, Plan) and any(run.plan.allows(each, "replace-unhealthy") for each in run.hosts))
+        for name in known.incomplete_hosts(run)
+    }
+
+
+def _unhealthy(session: Session, state: ClusterState, how: RepairOptions, busy: Collection[str]) -> list[Node]:
+    """Return the Nodes of the workers that are not Ready; raises GuardError if they are too many."""
+    workers = [node for host in session.cluster.working(how.pool) if (node := state.node(host.name))]
+    unhealthy = [node for node in workers if not node.ready]
+    # A node that a run took out of service is no sign of a common cause.
+    unexplained = [
+        node.name
+        for node in unhealthy
+        if not (node.spec.unschedulable and (node.name in busy or LEAVING_ANNOTATION in node.metadata.annotations))
+    ]
+    if len(unexplained) > limit(how.max_unhealthy, len(workers)):
         raise GuardError(
-            f"{len(unhealthy)} of {len(workers)} workers are not Ready, and the limit is {how.max_unhealthy}: "
-            + host_list(host.name for host, _ in unhealthy),
+            f"{len(unexplained)} of {len(workers)} workers are not Ready, and the limit is {how.max_unhealthy}: "
+            + host_list(unexplained),
             hint="look for a common cause, such as the network or the API: scaler status",
         )
-    errors, waiting, tried = [], [], {host.name for plan in done for host in plan.hosts if plan.reboot}
-    for host, node in unhealthy:
-        since = node.ready_changed or node.metadata.created or now
-        rebooted = _rebooted_at(node, since)
-        due = max(
+    return unhealthy
+
+
+def _triage(
+    session: Session, state: ClusterState, how: RepairOptions, done: Sequence[Plan], busy: Mapping[str, history.Run]
+) -> _Triage:
+    """Sort the unhealthy workers. A worker that this command tried to repair is never skipped without an error."""
+    triage, now, hosts = _Triage(), session.clock.now(), {host.name: host for host in session.cluster.workers}
+    tried = {host.name for plan in done for host in plan.hosts if plan.change == reboot.REPAIR}
+    for name in sorted(name for name in tried & hosts.keys() if not state.node(name)):
+        triage.refused[name] = PreflightError("its Node was deleted", hint=f"scaler add-node {name}")
+    due = dict[str, _Broken]()
+    for node in _unhealthy(session, state, how, busy):
+        name, since = node.name, node.ready_changed or node.metadata.created or now
+        rebooted, skipped = _rebooted_at(node, since), _why_skipped(node, busy.get(name))
+        at = max(
             since + timedelta(seconds=how.after), rebooted + timedelta(seconds=how.boot_timeout) if rebooted else since
         )
-        if node.metadata.annotations.get(SKIP_ANNOTATION, "false") != "false" or node.spec.unschedulable:
-            waiting.append(
-                f"{host.name} is not Ready and is skipped: it is cordoned, or has the annotation {SKIP_ANNOTATION}"
+        if skipped and name in tried:
+            triage.refused[name] = PreflightError(skipped, hint="scaler status")
+        elif skipped:
+            triage.warnings.append(f"{name} is not Ready and is skipped: {skipped}")
+        elif now < at and name not in tried:
+            triage.warnings.append(
+                f"{name} is not Ready; it is repaired if that lasts until {at:%Y-%m-%d %H:%M:%S} UTC"
             )
-        elif now < due and host.name not in tried:
-            waiting.append(f"{host.name} is not Ready; it is repaired if that lasts until {due:%Y-%m-%d %H:%M:%S} UTC")
         else:
-            try:
-                return _plan(session, host, node, how, progress, again=bool(rebooted) or host.name in tried)
-            except (PreflightError, InputError) as e:
-                errors.append(f"{host.name} is not Ready and cannot be repaired: {e.with_hint}")
-    if errors:
-        raise PreflightError(as_lines([*errors, *waiting]))
-    return Plan(change=reboot.REPAIR, cluster=cluster.name, hosts=(), steps=(), warnings=tuple(waiting), makes="")
+            due[name] = _Broken(hosts[name], node, rebooted=bool(rebooted), answers=False)
+    answers = on_each([hosts[name] for name in due], lambda h: _inspect(session, h, due[h.name].node, triage.warnings))
+    for name, worker in due.items():
+        if isinstance(answer := answers[name], ScalerError):
+            triage.refused[name] = answer
+        else:
+            triage.due.append(worker._replace(answers=answer))
+    return triage
+
+
+def _why_skipped(node: Node, run: history.Run | None) -> str:
+    if run:
+        return f"run {run.name} ({run.change}) is unfinished; to give it up: scaler runs abandon {run.name}"
+    if node.metadata.annotations.get(SKIP_ANNOTATION, "false") != "false" or node.spec.unschedulable:
+        return f"it is cordoned, or has the annotation {SKIP_ANNOTATION}"
+    return ""
 
 
 def _rebooted_at(node: Node, since: datetime) -> datetime | None:
@@ -98,18 +204,16 @@ def _rebooted_at(node: Node, since: datetime) -> datetime | None:
 
 
 def _plan(
-    session: Session, host: Host, node: Node, how: RepairOptions, progress: Callable[[str], None], *, again: bool
+    session: Session, worker: _Broken, how: RepairOptions, excluded: Collection[str], progress: Callable[[str], None]
 ) -> Plan:
-    """Return the plan that reboots the host; or if it has failed ``again``, that switches it off or replaces it."""
-    if host.name in session.cluster.control_plane:
-        raise PreflightError("it is also an etcd member or a load balancer", hint=f"scaler reboot {host.name}")
-    answers = _answers(session, host, node)
+    """Return the plan that reboots the worker, or else fences or replaces it. ``excluded`` hosts never join."""
+    host, node, again, answers = worker
     steps: tuple[str, ...] = ("reboot_requested", "hosts_booted")
     if again:
         if answers or _is_off(session, host):
-            request = replace.WorkerReplacement(host.name, drain=how.drain, dead=not answers)
+            request = replace.WorkerReplacement(host.name, drain=how.drain, dead=not answers, excluded=excluded)
             return replace.prepare(session, request, progress=progress)
-        replace.spares(session, host)
+        replace.spares(session, host, excluded)
         steps = ("hosts_fenced",)
     old = {} if answers else {host.name: node.status.info.boot_id}
     cut = "" if answers else " and does not answer SSH, so its power is cut without a shutdown"
@@ -125,6 +229,24 @@ def _plan(
         seen={host.name: RecordedIdentity(uid=node.metadata.uid, machine_id=node.status.info.machine_id)},
         reboot=None if again else Reboots(boot_timeout=how.boot_timeout, boot_ids=old, by_power=not answers),
     )
+
+
+def _inspect(session: Session, host: Host, node: Node, warnings: list[str]) -> bool:
+    """Return whether SSH answers; raises ScalerError if the repair must not begin.
+
+    A wrong or failing BMC only adds to ``warnings`` while SSH answers.
+    """
+    if host.name in session.cluster.control_plane:
+        raise PreflightError("it is also an etcd member or a load balancer", hint=f"scaler reboot {host.name}")
+    answers = _answers(session, host, node)
+    try:
+        if host.power:
+            power.must_be_same_machine(session.cluster, host, node.status.info.system_uuid)
+    except ScalerError as e:
+        if not answers:
+            raise
+        warnings.append(f"the power of {host.name} cannot be cut: {e.with_hint}")
+    return answers
 
 
 def _answers(session: Session, host: Host, node: Node) -> bool:

@@ -150,6 +150,10 @@ def _shut_down(context: StepContext, host: Host) -> None:
         if not _silence(context, host):
             raise StepError(f"{power.title(host)} reports that it is off, but SSH answers", hint=wrong)
         return
+    # The host has no Node by now; this file is the source of a Node's system UUID.
+    power.must_be_same_machine(
+        cluster, host, context.ssh.run(host, ["cat", "/sys/class/dmi/id/product_uuid"]).out.strip()
+    )
     # The connection is expected to break, and is not waited for.
     context.answered.discard(host.name)
     with suppress(LostError):

@@ -119,11 +119,19 @@ class RequestReboot(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Reboot all hosts in parallel."""
         if context.plan.change == REPAIR:
+            if _options(context.plan).by_power:
+                _must_have_own_bmc(context, hosts)
             _must_be_not_ready(context, hosts)
             # First: also after a kill, a repair must not reboot the host again.
             now = context.clock.now().isoformat(timespec="seconds")
             context.kube.annotate([host.name for host in hosts], {REPAIRED_ANNOTATION: now})
         return failures_on(hosts, partial(_reboot, context))
+
+
+def _must_have_own_bmc(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Refuse to cut the power by a BMC whose system UUID is not that of the host's Node."""
+    for node in nodes(context.kube, [host.name for host in hosts]):
+        power.must_be_same_machine(context.cluster, context.plan.host(node.name), node.status.info.system_uuid)
 
 
 def _must_be_not_ready(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -136,7 +144,7 @@ def _reboot(context: StepContext, host: Host) -> None:
     how = _options(context.plan)
     if how.by_power:
         power.switch_off(context.cluster, host, context.clock)
-        power.switch(context.cluster, host, "on")
+        power.switch_on(context.cluster, host, context.clock)
         return
     # Another member may have failed while the command ran.
     must_be_spared(context, host)
@@ -214,6 +222,7 @@ class FenceHosts(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Switch all hosts off."""
+        _must_have_own_bmc(context, hosts)
         _must_be_not_ready(context, hosts)
         return failures_on(hosts, lambda host: power.switch_off(context.cluster, host, context.clock))
 
