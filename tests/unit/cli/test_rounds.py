@@ -11,8 +11,11 @@ import pytest
 from scaler.drivers import power
 from scaler.errors import StepError
 from scaler.gateways.local.scaler_process import CommandResult, Envelope
+from scaler.install.workers import WorkerInstaller
+from scaler.jobs import guards as job_guards
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
+from scaler.plan.plan import NodeEntries
 from scaler.steps.power.standby import POWER_ON_HOSTS
 from scaler.steps.reboot.hosts import FENCE_HOSTS, WAIT_FOR_BOOT
 from scaler.steps.workers.register_nodes import REGISTER_NODES
@@ -63,6 +66,16 @@ def test_the_first_plan_of_a_repair_names_every_host_and_what_may_happen_to_it(f
         "w6": ["join"],
         "w7": ["join"],
     }
+
+
+def test_hosts_with_entries_for_nodes_are_named_and_do_not_count_for_guards(
+    fleet: FakeReboots, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(WorkerInstaller, "entries_to_remove", lambda *_: NodeEntries(names_on=("m1",)))
+    break_nodes(fleet, "w1")
+    data = run_json("repair", "--plan")["data"]
+    assert data["plan"].get("candidates", {}).get("m1") == ["edit-entries"]
+    assert job_guards.planned_hosts(data) == {"w1", "w6", "w7"}
 
 
 @pytest.mark.parametrize(("seconds", "code"), [(601, 2), (1, 0)])
