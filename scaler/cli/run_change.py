@@ -216,7 +216,9 @@ def carry_out(report: Report, session: Session, wanted: Plan, refused: Mapping[s
 def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:
     """Show the ``wanted`` plan, confirm and run it; None where it is empty, or only --plan was given."""
     from scaler.engine import pod_admission
+    from scaler.jobs import limits
 
+    limits.must_allow(session, wanted)
     wanted = wanted.model_copy(update={"allow_untested": report.allow_untested})
     runs, tracker, update = not report.plan_only and not wanted.empty, track_installer(session, wanted), None
     committer = check_inventory(report, session, wanted)

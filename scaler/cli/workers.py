@@ -39,6 +39,7 @@ from scaler.cli.options import (
     host_by_address,
 )
 from scaler.cli.output.report import Output, reporting
+from scaler.cli.rounds import perform_round
 from scaler.cli.run_change import (
     carry_out,
     change_hosts,
@@ -367,17 +368,20 @@ def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how:
     from scaler.cli.output import outcome
     from scaler.steps.power.standby import UNUSABLE
 
-    def change(size: str, how: WorkerScaleOptions) -> tuple[Plan, Outcome | None]:
+    def change(size: str, how: WorkerScaleOptions, first: Plan | None = None) -> tuple[Plan, Outcome | None]:
         with on_hosts(report, read_inventory(report, cluster), f"scale {pool or 'workers'} {size}") as session:
+            if first:
+                others = session.cluster.hosts().keys() - first.named_hosts
+                how = how._replace(failed={**dict.fromkeys(others, "not in the confirmed plan"), **how.failed})
             wanted = use_case.prepare(session, pool, size, how, progress=report.say)
-            return wanted, perform(report, session, wanted)
+            return wanted, perform_round(report, session, wanted, first)
 
     wanted, run = repeat_if_stale(report, partial(change, size, how))
     while run and (unusable := run.measures.get(UNUSABLE)):
         report.say(f"replacing {', '.join(unusable)} from standby")
         how = how._replace(partial=True, failed={**how.failed, **run.failed})
         try:
-            more, later = repeat_if_stale(report, partial(change, f"+{len(unusable)}", how))
+            more, later = repeat_if_stale(report, partial(change, f"+{len(unusable)}", how, wanted))
         except (PreflightError, GuardError, LockedError) as e:
             report.warn(f"{', '.join(unusable)} cannot be replaced: {e.message}")
             break

@@ -1,9 +1,9 @@
-"""Check the guards of a job: its time window, the size of its change, the cluster's health, and unfinished runs."""
+"""Check the guards of a job: its time window, the size of its change, and the cluster's health."""
 
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple
 from zoneinfo import ZoneInfo
 
 from scaler.jobs.history import CertificateExpiry, Health
@@ -12,7 +12,7 @@ from scaler.model.cloud_status import CloudStatus
 from scaler.model.status import Status
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping
     from datetime import datetime
 
     from scaler.jobs.model import Guards, Window
@@ -58,22 +58,6 @@ class NodeChange(NamedTuple):
     def nodes(self) -> int:
         """Return how many nodes it changes."""
         return self.added + self.removed + self.rebooted + self.others
-
-
-class UnfinishedRun(Protocol):
-    """The properties of a run that the guards need."""
-
-    @property
-    def name(self) -> str:
-        """Return its name."""
-
-    @property
-    def job(self) -> str:
-        """Return the job that started it, or an empty string if a person did."""
-
-    @property
-    def change(self) -> str:
-        """Return the change that it makes."""
 
 
 def planned_hosts(data: Mapping[str, Any]) -> set[str]:
@@ -181,17 +165,3 @@ def below_min_ready(guards: Guards, planned: NodeChange, health: Health | None) 
     leaving = f", {removed} of them would leave" if removed else ""
     leaving += f", {planned.down} of them would reboot at a time" if planned.down else ""
     return f"{health.ready} nodes are Ready{leaving}, and min_ready is {guards.min_ready}"
-
-
-def own_runs(runs: Iterable[UnfinishedRun], job: str) -> list[str]:
-    """Return the unfinished runs that ``job`` itself started."""
-    return [run.name for run in runs if run.job == job]
-
-
-def blocking_runs(guards: Guards, runs: Sequence[UnfinishedRun], job: str) -> str:
-    """Return which unfinished runs of other jobs or persons prevent this job, or an empty string if none does."""
-    others = [run for run in runs if run.job != job]
-    if not guards.no_unfinished or not others:
-        return ""
-    names = ", ".join(f"{run.name} ({run.change}, {f'job {run.job}' if run.job else 'by hand'})" for run in others)
-    return f"unfinished: {names}"

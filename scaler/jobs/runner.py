@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from scaler import errors
+from scaler.app.certs.listing import choose_hosts
 from scaler.engine import history, lock
 from scaler.engine.interrupts import Interrupts
 from scaler.errors import (
@@ -26,10 +27,10 @@ from scaler.gateways.local.process import ProcessError
 from scaler.gateways.local.process import run as run_program
 from scaler.gateways.timeouts import Exact, scaled
 from scaler.jobs import argv as job_argv
-from scaler.jobs import certificates, relative, schedule, shared_runs
+from scaler.jobs import certificates, limits, relative, schedule, shared_runs, unfinished
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
-from scaler.jobs.actions import Certs, Reboot, ShowStatus
+from scaler.jobs.actions import Certs, Reboot, Repair, ShowStatus
 from scaler.jobs.history import CommandRecord, JobRecord, Totals
 from scaler.model.certificates import CertificateList
 from scaler.model.durations import as_text
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
     from scaler.jobs.actions import Action
     from scaler.jobs.history import Health, Result
     from scaler.jobs.model import NamedJob
+    from scaler.model.inventory import Cluster
 
 # Seconds between attempts while another machine holds the cluster's lock: this machine cannot see when it is released.
 LEASE_SECONDS = 15.0
@@ -90,6 +92,9 @@ class JobRun:
     health: Health | None = None
     health_is_current: bool = False
     late: bool = False
+    inventory: Cluster | None = None
+    # Why an earlier run of a repair is still unfinished; other workers are repaired all the same.
+    stuck: ScalerError | None = None
     relative_size: relative.RelativeSize | None = None
 
     def note(self, **fields: object) -> None:
@@ -144,6 +149,7 @@ def work(run: JobRun, previous: Sequence[JobRecord], journals_error: ScalerError
             if not (run.relative_size and run.record.resumed):
                 _check_change(run)
                 _run_action(run)
+            error = run.stuck if run.stuck and _own_runs(run) else None
         except ScalerError as e:
             error = e
         if not isinstance(error, NotNowError | BusyError | AbortedError) and not run.health_is_current:
@@ -167,25 +173,42 @@ def _cluster(run: JobRun) -> str:
     return shlex.quote(str(run.directory))
 
 
-def _unfinished(run: JobRun) -> list[history.Run]:
-    """Return the unfinished runs; raises GuardError if one from the cluster names this job, but is not its change."""
-    found = history.unfinished(history.runs(run.cluster))
+def _own_runs(run: JobRun) -> list[str]:
+    """Return the job's unfinished runs; raises GuardError if one from the cluster is not the job's change."""
+    found = [each for each in history.unfinished(history.runs(run.cluster)) if each.job == run.named.name]
     for each in found:
-        claimed = each.is_copy and each.job == run.named.name
-        if claimed and each.plan and (why := shared_runs.why_foreign(run.named.job, each.plan)):
+        if each.is_copy and each.plan and (why := shared_runs.why_foreign(run.named.job, each.plan)):
             raise GuardError(
                 f"run {each.name} of another machine names this job, but {why}",
                 hint=f"check it, and finish it by hand: scaler runs show {each.name} --cluster {_cluster(run)}",
             )
-    return found
+    return [each.name for each in found]
+
+
+def _blockers(run: JobRun) -> list[unfinished.Blocker]:
+    control_plane = run.inventory.control_plane if run.inventory else ()
+    return unfinished.blockers(run.cluster, run.named.name, control_plane) if run.named.job.guards.no_unfinished else []
+
+
+def _hosts_to_renew(run: JobRun) -> list[str]:
+    """Return the hosts for a renewal that leaves out those of unfinished runs; empty for all, or another action."""
+    action = run.named.job.action
+    if not (isinstance(action, Certs) and action.renew and run.inventory):
+        return []
+    others, names = _blockers(run), [host.name for host in choose_hosts(run.inventory, ())]
+    busy = {name: each.run.name for each in others for name in names if name in each.own}
+    if len(busy) == len(names):
+        unfinished.must_not_overlap(others, names, {}, _cluster(run))
+    skipped = (f"{name}: certificates not renewed: run {other} is unfinished" for name, other in busy.items())
+    run.note(later=(*run.record.later, *skipped))
+    return [name for name in names if busy and name not in busy]
 
 
 def _check_guards(run: JobRun) -> None:
-    """Raise GuardError if there is an unfinished run that this job did not start, or if an alert fires."""
-    guards = run.named.job.guards
-    why = job_guards.blocking_runs(guards, _unfinished(run), run.named.name)
-    if why:
-        raise GuardError(why, hint=f"finish that run first: scaler runs list --unfinished --cluster {_cluster(run)}")
+    """Raise GuardError if an unfinished run blocks a host that the action names, or if an alert fires."""
+    guards, action = run.named.job.guards, run.named.job.action
+    if action.changes:
+        unfinished.must_not_overlap(_blockers(run), getattr(action, "hosts", ()), {}, _cluster(run))
     if not guards.no_alert:
         return
     name = guards.no_alert[0]
@@ -200,30 +223,41 @@ def _check_guards(run: JobRun) -> None:
 
 def _resume(run: JobRun) -> None:
     """Resume the runs that earlier runs of this job left incomplete."""
-    if isinstance(run.named.job.action, Reboot):
+    action = run.named.job.action
+    names = _own_runs(run) if action.makes_run else []
+    if isinstance(action, Reboot):
         # Its command continues them. After a resume, it would reboot all hosts again.
         return
-    for name in job_guards.own_runs(_unfinished(run), run.named.name):
+    for name in names:
         run.say(f"resuming incomplete run {name} of this job first")
-        result = _call(run, job_argv.resume(name, str(run.directory), run.named.job.action))
+        result = _call(run, job_argv.resume(name, str(run.directory), action))
         _record_changes(run, result)
         run.note(resumed=name)
         if result.exit_code:
-            raise _error(result, f"run {name} could not be finished")
+            error = _error(result, f"run {name} could not be finished")
+            if not result.data.get("run"):
+                error.hint = "; ".join(
+                    filter(None, [error.hint, f"{history.abandon_hint(name)} --cluster {_cluster(run)}"])
+                )
+            if not isinstance(action, Repair):
+                raise error
+            run.stuck = error
 
 
 def _check_change(run: JobRun) -> None:
-    """Raise GuardError if the change is too large or leaves too few Ready nodes.
+    """Raise GuardError if the change is too large, leaves too few Ready nodes, or an unfinished run blocks it.
 
     It is only planned if a guard needs that.
     """
-    guards = run.named.job.guards
-    if guards.max_change is None and guards.min_ready is None:
+    guards, others = run.named.job.guards, _blockers(run) if run.named.job.action.changes else []
+    if guards.max_change is None and guards.min_ready is None and not others:
         return
     action = _remaining_action(run)
     result = _call(run, job_argv.plan(action, str(run.directory)))
     if result.exit_code:
         raise _error(result, "planning failed")
+    if hosts := job_guards.planned_hosts(result.data):
+        unfinished.must_not_overlap(others, hosts, result.data["plan"], _cluster(run))
     planned = job_guards.planned_change(result.data)
     why = job_guards.exceeds_max_change(guards, planned)
     if not why and guards.min_ready is not None:
@@ -251,6 +285,8 @@ def _run_action(run: JobRun) -> None:
             _must_be_due(run, ())
             _check_guards(run)
             _resume(run)
+            if _blockers(run):
+                _check_change(run)
             action = _remaining_action(run)
         except ScalerError as e:
             error.hint = f"not retried: {e.message}"
@@ -278,7 +314,9 @@ def _remaining_action(run: JobRun) -> Action:
 
 def _attempt(run: JobRun, action: Action) -> ScalerError | None:
     """Run the action once; return its error, or None if it succeeded."""
-    result = _call(run, job_argv.command(action, str(run.directory)))
+    argv = (*job_argv.command(action, str(run.directory)), *_hosts_to_renew(run))
+    with limits.exported(run.named.job.guards, run.record):
+        result = _call(run, argv)
     run.late = result.late
     return _error_of_action(run, result)
 
@@ -329,7 +367,7 @@ def _error(result: CommandResult, what: str = "") -> ScalerError:
 
 
 def _roll_back(run: JobRun, error: ScalerError) -> None:
-    for name in reversed(job_guards.own_runs(_unfinished(run), run.named.name)):
+    for name in reversed(_own_runs(run)):
         run.say(f"rolling back run {name}")
         try:
             result = _call(run, job_argv.roll_back(name, str(run.directory)))

@@ -151,6 +151,7 @@ def run(
             scheduled=scheduled,
             last=previous[-1] if previous else None,
         )
+        job_run.inventory = None if isinstance(known.inventory, CloudCluster) else known.inventory
         runner.work(job_run, previous, journals_error)
         reports.keep(job_run)
         record = _notify(job_run.record, named, clock, say, send)

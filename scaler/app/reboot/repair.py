@@ -24,7 +24,6 @@ from scaler.model.names import NUMBER_OR_SHARE
 from scaler.model.summaries import as_lines, host_list
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
 from scaler.plan.recipes import reboot, together
-from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -130,20 +129,16 @@ def _unfinished_runs(session: Session) -> dict[str, history.Run]:
         name: run
         for run in known.unfinished()
         if not (isinstance(run.plan, Plan) and any(run.plan.allows(each, "replace-unhealthy") for each in run.hosts))
-        for name in known.incomplete_hosts(run)
+        for name in known.busy_hosts(run)
     }
 
 
-def _unhealthy(session: Session, state: ClusterState, how: RepairOptions, busy: Collection[str]) -> list[Node]:
+def _unhealthy(session: Session, state: ClusterState, how: RepairOptions) -> list[Node]:
     """Return the Nodes of the workers that are not Ready; raises GuardError if they are too many."""
     workers = [node for host in session.cluster.working(how.pool) if (node := state.node(host.name))]
     unhealthy = [node for node in workers if not node.ready]
-    # A node that a run took out of service is no sign of a common cause.
-    unexplained = [
-        node.name
-        for node in unhealthy
-        if not (node.spec.unschedulable and (node.name in busy or LEAVING_ANNOTATION in node.metadata.annotations))
-    ]
+    # A node that a run or a person took out of service is no sign of a common cause.
+    unexplained = [node.name for node in unhealthy if not node.spec.unschedulable]
     if len(unexplained) > limit(how.max_unhealthy, len(workers)):
         raise GuardError(
             f"{len(unexplained)} of {len(workers)} workers are not Ready, and the limit is {how.max_unhealthy}: "
@@ -162,7 +157,7 @@ def _triage(
     for name in sorted(name for name in tried & hosts.keys() if not state.node(name)):
         triage.refused[name] = PreflightError("its Node was deleted", hint=f"scaler add-node {name}")
     due = dict[str, _Broken]()
-    for node in _unhealthy(session, state, how, busy):
+    for node in _unhealthy(session, state, how):
         name, since = node.name, node.ready_changed or node.metadata.created or now
         rebooted, skipped = _rebooted_at(node, since), _why_skipped(node, busy.get(name))
         at = max(
@@ -189,7 +184,7 @@ def _triage(
 
 def _why_skipped(node: Node, run: history.Run | None) -> str:
     if run:
-        return f"run {run.name} ({run.change}) is unfinished; to give it up: scaler runs abandon {run.name}"
+        return f"run {run.name} ({run.change}) is unfinished; {history.abandon_hint(run.name)}"
     if node.metadata.annotations.get(SKIP_ANNOTATION, "false") != "false" or node.spec.unschedulable:
         return f"it is cordoned, or has the annotation {SKIP_ANNOTATION}"
     return ""

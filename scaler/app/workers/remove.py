@@ -8,6 +8,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.app import networks
 from scaler.app.leaving_hosts import must_be_lost, must_be_same
+from scaler.app.workers.wrong_bmcs import without_wrong_bmcs
 from scaler.drivers import power
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
@@ -66,6 +67,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
     progress("reading " + host_list(names) + " and their pods")
     seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group="workers")
+    hosts, wrong_bmcs = without_wrong_bmcs(cluster, state, hosts, dead=dead)
     readings = power.read_all(cluster, hosts if dead else ())
     off = tuple(name for name, reading in readings.items() if reading.state == "off")
     network = networks.may_leave(session, [host.name for host in hosts], state)
@@ -83,6 +85,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
         max_unavailable=max_unavailable,
         warnings=[
             *unknown,
+            *wrong_bmcs,
             *forecast.warnings,
             *_warnings(cluster, state, hosts, dead=dead, joining=joining),
             *(_lost_warning(host, readings.get(host.name)) for host in hosts if dead and host.name not in off),

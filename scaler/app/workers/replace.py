@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.workers import add, remove
+from scaler.app.workers.candidates import with_replacements
 from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
@@ -15,7 +16,7 @@ from scaler.plan.recipes import replace_node
 from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
@@ -29,6 +30,8 @@ class WorkerReplacement(NamedTuple):
     new: str = ""
     drain: Drain = Drain()
     dead: bool = False
+    # Hosts on standby that must not be taken.
+    excluded: Collection[str] = ()
 
 
 def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[[str], None]) -> Plan:
@@ -59,7 +62,8 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
     )
     if removal.empty:
         raise InputError(f"{name} is not a worker", hint="workers: " + host_list(h.name for h in cluster.working()))
-    addition = _addition(session, [named] if named else spares(session, removal.hosts[0]), removal.hosts[0], progress)
+    hosts = [named] if named else spares(session, removal.hosts[0], request.excluded)
+    addition = _addition(session, hosts, removal.hosts[0], progress)
     node = state.node(name)
     return replace_node.plan(addition, removal, node_marks.shared([node]) if node else node_marks.Marks())
 
@@ -88,19 +92,26 @@ def next_outdated(
         return Plan(change=replace_node.CHANGE, cluster=cluster.name, hosts=(), steps=())
     # One whose replacement has begun is finished first, or another host would be taken from standby.
     begun = _begun(session, state)
-    names.sort(key=lambda name: name not in begun)
+    names.sort(key=lambda name: (bool(done) and not done[0].allows(name, "replace"), name not in begun))
+    if done and not done[0].allows(names[0], "replace"):
+        raise PreflightError(
+            "outdated, and not in the confirmed plan: " + host_list(names), hint="run the same command again"
+        )
+    excluded = cluster.hosts().keys() - done[0].named_hosts if done else ()
     added = [name for each in done for name in each.joins]
-    plan = prepare(session, WorkerReplacement(names[0], drain=drain), progress=progress)
+    plan = prepare(session, WorkerReplacement(names[0], drain=drain, excluded=excluded), progress=progress)
     if stale := old & {*added, plan.from_model.compared if plan.from_model else ""}:
         raise PreflightError(
             f"new nodes get the kubelet of {', '.join(sorted(stale))}, which is older than {wanted}",
             hint="upgrade one worker by hand, then copy its model: scaler adopt --refresh --reference NODE",
         )
     rest = [f"then one at a time, likewise: {host_list(names[1:])}"] if names[1:] else []
-    return plan.model_copy(update={"warnings": (*plan.warnings, *rest)})
+    # A replaced worker returns to standby, and may replace a later one.
+    later = with_replacements(session, state, dict.fromkeys(names, ("replace", "join"))) if rest and not done else {}
+    return plan.model_copy(update={"warnings": (*plan.warnings, *rest), "candidates": later})
 
 
-def spares(session: Session, old: Host) -> list[Host]:
+def spares(session: Session, old: Host, excluded: Collection[str] = ()) -> list[Host]:
     """Return the hosts on standby that are like ``old``; raises PreflightError if there is none."""
     found = [h for h in session.cluster.waiting() if (h.pool, h.failure_domain) == (old.pool, old.failure_domain)]
     if not found:
@@ -109,6 +120,13 @@ def spares(session: Session, old: Host) -> list[Host]:
             f"({old.failure_domain or 'none'}) of {old.name}",
             hint=f"put one on standby, or name another: scaler replace-node {old.name} HOST",
         )
+    if all(host.name in excluded for host in found):
+        raise PreflightError(
+            "each suitable host on standby has an unfinished run, or is not in the confirmed plan: "
+            + host_list(host.name for host in found),
+            hint="see scaler runs list --unfinished, then run the same command again",
+        )
+    found = [host for host in found if host.name not in excluded]
     # One that was replaced, or that failed as a replacement, is the last choice.
     runs = (run for run in session.all_runs() if run.change == replace_node.CHANGE)
     used = {name: number for number, run in enumerate(runs) for name in run.hosts}

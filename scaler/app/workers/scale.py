@@ -147,7 +147,10 @@ def _plan_growth(
     if sizing.short:
         lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
     plan = add_node.plan_join(session, state, chosen, examined)
-    return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines)})
+    # Another host takes the place of one that does not boot.
+    boots = any(spec.step == "hosts_powered_on" for spec in plan.steps)
+    spares = {c.host.name: ("join",) for c in candidates if boots and not c.refusal and c.host.name not in names}
+    return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines), "candidates": spares})
 
 
 def combine(plan: Plan, outcome: Outcome, more: Plan, later: Outcome) -> tuple[Plan, Outcome]:

@@ -11,7 +11,7 @@ from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
 from scaler.model.summaries import FEW, by_host, by_named_host, host_list, shown
-from scaler.plan import pods
+from scaler.plan import candidates, pods
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import prepare_hosts
@@ -168,7 +168,9 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     _print([f"Command: {reboots.command}"] if reboots and reboots.command else [])
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         _section("Changes on existing hosts:", _changes(plan, plan.steps, cluster, verbose=verbose))
-    _print([f"Not changed: {plan.untouched}"] if plan.untouched else [])
+    later = plan.candidates if isinstance(plan, Plan) else {}
+    _print([f"Not changed{' by this run' if later else ''}: {plan.untouched}"] if plan.untouched else [])
+    _section("This command may make these changes in further runs, without a prompt:", candidates.describe(later))
     replacement = plan.wants.replacement if isinstance(plan, PoolPlan) else None
     _print([replacement_view.rollback(plan, replacement)] if replacement else _rollback(plan))
 

@@ -250,8 +250,9 @@ def test_refuses_if_alerts_cannot_be_read(bench: Bench, argv: list[str]) -> None
 @pytest.mark.parametrize("owner", ["", "morning"])
 def test_an_unfinished_run_of_another_job_refuses(bench: Bench, owner: str) -> None:
     unfinished("20260301-010000-aaaa", job=owner)()
+    bench.scaler.answers["scale --plan"] = [planned("n1")]
     record = bench.run()
-    assert (record.result, record.exit_code, bench.scaler.commands) == ("refused", 5, ["status"])
+    assert (record.result, record.exit_code, bench.scaler.commands) == ("refused", 5, ["scale --plan", "status"])
     assert "20260301-010000-aaaa" in record.message
     assert bench.run(guards={"no_unfinished": False}).result == "done"
 

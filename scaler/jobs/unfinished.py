@@ -1,0 +1,61 @@
+"""Decide what the unfinished runs of other jobs or persons keep a job from changing."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from scaler.engine import history
+from scaler.errors import GuardError
+from scaler.model.summaries import host_list, shown
+from scaler.plan.plan import Plan
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+
+    from scaler.engine.history import Run
+
+
+class Blocker(NamedTuple):
+    """An unfinished run with its ``own`` hosts; ``blocked`` also has its pools, or the control plane that it concerns.
+
+    Both are empty if its journal does not name its hosts: then it blocks every change of nodes.
+    """
+
+    run: Run
+    own: set[str]
+    blocked: set[str]
+
+
+def blockers(cluster: str, job: str, control_plane: Collection[str]) -> list[Blocker]:
+    """Return what each unfinished run blocks that ``job`` did not start; one that blocks nothing is left out."""
+    known, found = history.History(history.runs(cluster)), []
+    for run in (each for each in known.unfinished() if each.job != job):
+        own, plan = known.busy_hosts(run), run.plan
+        blocked = own | _pools(plan.to_json() if plan else {})
+        groups = {plan.makes, plan.leaves} if isinstance(plan, Plan) else set()
+        if groups & {"masters", "etcd"} or not own.isdisjoint(control_plane):
+            blocked.update(control_plane)
+        if own or not run.hosts:
+            found.append(Blocker(run, own, blocked))
+    return found
+
+
+def must_not_overlap(others: Iterable[Blocker], hosts: Iterable[str], plan: Mapping[str, Any], cluster: str) -> None:
+    """Raise GuardError if one of ``others`` blocks one of ``hosts``, or a pool of the ``plan`` in an envelope."""
+    wanted = {*hosts, *_pools(plan)}
+    for run, own, blocked in others:
+        if own and blocked.isdisjoint(wanted):
+            continue
+        what = shown(host_list(sorted(own & wanted or blocked & wanted))) if own else "all nodes"
+        resume, abandon = (f"scaler runs {verb} {run.name} --cluster {cluster}" for verb in ("resume", "abandon"))
+        raise GuardError(
+            f"unfinished: {run.name} ({run.change}, {f'job {run.job}' if run.job else 'by hand'}) "
+            f"blocks changes of {what}",
+            hint=run.repair_hint if run.problem else f"finish that run: {resume}; or give it up: {abandon}",
+        )
+
+
+def _pools(plan: Mapping[str, Any]) -> set[str]:
+    """Return the IDs of the cloud's pools that ``plan`` changes."""
+    units = {each["id"] for each in plan.get("hosts", ()) if each.get("what") == "pool"}
+    return {*units, *plan.get("wants", {}).get("sizes", ())} - {""}
