@@ -60,6 +60,12 @@ def replace_node(
     ] = False,
     pool: Annotated[str, typer.Option(help="With --outdated: only this pool.", autocompletion=names.pools)] = "",
     dead: Dead = False,
+    no_inherit: Annotated[
+        list[str],
+        typer.Option(
+            "--no-inherit", metavar="KEY", help="Self-managed cluster: a label or taint that NEW does not inherit."
+        ),
+    ] = [],  # noqa: B006 - never changed
     verify: VerifyFirst = False,
     autoscaler: KeepAutoscaler = None,
     timeout: Timeout = "300",
@@ -108,11 +114,13 @@ def replace_node(
 
             if autoscaler:
                 raise InputError("--autoscaler is for managed clusters", hint="leave it out")
+            # Accept a label or taint as the plan prints it, too.
+            keys = tuple(word.partition("=")[0].partition(":")[0] for word in no_inherit)
+            request = replace.WorkerReplacement(old, new, drain, dead, keys, all_taints=True)
             if outdated:
-                prepare = partial(replace.next_outdated, pool=pool or None, drain=drain, progress=report.say)
+                prepare = partial(replace.next_outdated, pool=pool or None, request=request, progress=report.say)
                 change_in_rounds(report, cluster, "replace-node --outdated", prepare)
                 return
-            request = replace.WorkerReplacement(old, new, drain, dead)
             change_hosts(
                 report, cluster, f"replace-node {old}", lambda s: replace.prepare(s, request, progress=report.say)
             )
@@ -122,6 +130,8 @@ def replace_node(
                 f"cluster {known.name} is of kind {known.settings.kind}: NEW, --dead and --outdated are not for it",
                 hint="the cloud creates the new machine; for another version, use pool replace",
             )
+        if no_inherit:
+            report.warn(f"--no-inherit has no effect: the nodes of cluster {known.name} get the labels of their pool")
         how = ReplaceOptions(drain, verify=verify, autoscaler=autoscaler or "")
         change_pools(report, known, f"replace-node {old}", lambda session: use_case.replace_node(session, old, how))
 

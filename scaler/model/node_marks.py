@@ -11,7 +11,7 @@ from scaler.model.base import Value
 from scaler.model.state import Taint
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.state import Node
 
@@ -40,6 +40,16 @@ class Marks(Value):
             taints=tuple(taints.values()),
             annotations=self.annotations | other.annotations,
         )
+
+    def without(self, keys: Collection[str]) -> Marks:
+        """Return all but the labels and taints with one of ``keys``."""
+        labels = {key: value for key, value in self.labels.items() if key not in keys}
+        return self.model_copy(update={"labels": labels, "taints": tuple(t for t in self.taints if t.key not in keys)})
+
+    @property
+    def keys(self) -> set[str]:
+        """The keys of the labels and taints."""
+        return {*self.labels, *(each.key for each in self.taints)}
 
     @property
     def words(self) -> list[str]:

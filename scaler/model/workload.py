@@ -210,7 +210,8 @@ _DEFAULTS = {"pods": "110"}
 class Workload:
     """All Nodes, and the ``pods`` of those nodes that were read, by the node's name.
 
-    ``masters`` are the names of masters, whether or not their Nodes have the role.
+    ``masters`` are the names of masters, whether or not their Nodes have the role. ``pinned`` are the UIDs of the
+    controllers whose pod template sets ``nodeName``.
     """
 
     nodes: Sequence[Node]
@@ -219,6 +220,7 @@ class Workload:
     budgets: Sequence[Budget] = ()
     jobs: Sequence[BatchJob] = ()
     masters: frozenset[str] = frozenset()
+    pinned: frozenset[str] = frozenset()
 
     @cached_property
     def by_name(self) -> dict[str, Node]:

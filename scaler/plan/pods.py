@@ -5,6 +5,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
+from pydantic import Field
+
 from scaler.model.base import Value
 from scaler.model.names import NodeName
 
@@ -29,7 +31,7 @@ class Leaving(Value):
 
     With ``pending`` its controller creates it again, but it fits on no node that stays. Otherwise ``room_on`` is a node
     with room for it, which other pods may take first if it is ``tight``. ``reason`` is why it does not run again, or
-    may not.
+    may not. A pending pod that ``returns`` runs on its node again after the reboot.
     """
 
     node: NodeName
@@ -45,6 +47,7 @@ class Leaving(Value):
     tight: bool = False
     reason: str = ""
     tolerates_cordon: bool = False
+    returns: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @property
     def key(self) -> str:
@@ -77,8 +80,9 @@ def as_lines(pods: Sequence[Leaving]) -> list[str]:
             names = [_with_details(pod) for pod in here if pod.fate is fate and not pod.pending]
             if names:
                 lines.append(f"{node}: {fate.value}: {', '.join(names)}")
-        pending = [_with_details(pod) for pod in here if pod.pending]
-        if pending:
+        if down := [_with_details(pod) for pod in here if pod.returns]:
+            lines.append(f"{node}: down during the reboot, since no other node accepts them: {', '.join(down)}")
+        if pending := [_with_details(pod) for pod in here if pod.pending and not pod.returns]:
             lines.append(f"{node}: stay Pending, since no other node accepts them: {', '.join(pending)}")
         if returning := [pod.key for pod in here if pod.tolerates_cordon]:
             once = "so each is evicted once, and ends with the node if it comes back"
@@ -112,7 +116,7 @@ def wanted_replicas(controller: dict[str, Any] | None, before: int) -> int:
         # Without a number of completions a Job starts no more pods once one has succeeded.
         completing = spec.get("completions") is None and status.get("succeeded", 0) > 0
         return 0 if ended or completing or spec.get("suspend") else before
-    replicas = spec.get("replicas")
+    replicas = spec.get("replicas", status.get("desiredNumberScheduled"))
     return min(before, replicas) if isinstance(replicas, int) else before
 
 

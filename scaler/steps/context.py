@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from scaler.model.roster import Roster
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import AnyPlan
+    from scaler.steps.drain.evicted import EvictedWorkloads
 
 Failures = dict[str, str]
 """Map each host on which a step failed to the reason; the step succeeded on all other hosts."""
@@ -52,6 +53,15 @@ class RunContext:
     later: dict[str, str] = field(default_factory=dict)
     untested: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
+    _evicted: EvictedWorkloads | None = None
+
+    @property
+    def evicted(self) -> EvictedWorkloads:
+        """Return the workloads that the drains of this change have evicted; the first call reads the plan's Nodes."""
+        from scaler.steps.drain.evicted import EvictedWorkloads  # noqa: PLC0415 - only drains need it
+
+        self._evicted = self._evicted or EvictedWorkloads(self.kube, self.plan)
+        return self._evicted
 
     def warn(self, message: str) -> None:
         """Report an error that does not stop the run and that the operator should repair."""
@@ -80,7 +90,12 @@ class RunContext:
         return 0.0
 
     def finish(self) -> None:
-        """Restore what steps changed only for the time of the run; it is called however the run ends."""
+        """Restore what steps changed only for the run, and report pods that are down; called however the run ends."""
+        try:
+            for name, message in self._evicted.still_down() if self._evicted else ():
+                self.postpone(name, message)
+        except ScalerError as e:
+            self.warnings.append(f"whether the evicted pods run again was not checked: {e.message}")
 
     def roster(self) -> Roster | None:
         """Return the cluster's members as they are now; None if it has no inventory of hosts."""

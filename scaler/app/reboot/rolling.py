@@ -2,37 +2,30 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import timedelta
-from functools import cache
 from typing import TYPE_CHECKING
 
-from scaler.app.reboot import checks
+from scaler.app.reboot import checks, workloads
 from scaler.app.reboot.checks import RebootRequest
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
-from scaler.engine.pod_evictions import check_drain, read_workload
 from scaler.errors import InputError
 from scaler.gateways import kube
-from scaler.model.state import ClusterState, Condition
 from scaler.model.summaries import host_list
 from scaler.plan.drain import obstacles
-from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.drain.obstacles import Cause
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
 from scaler.plan.recipes import reboot
 from scaler.plan.recipes.remove_node import pod_start_steps
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
-    from scaler.model.state import Node
 
 # For this long, the same command continues a run that did not reboot all its hosts. Later, it reboots all again.
 CONTINUED_FOR = timedelta(days=1)
-# The pods of a batch are first packed into this many other nodes, so that a batch costs the same in a large cluster.
-_SAMPLE = 16
 
 
 def choose(cluster: Cluster, names: Sequence[str], pool: str | None) -> tuple[Host, ...]:
@@ -103,16 +96,22 @@ def _plan(
     progress("reading " + host_list(host.name for host in hosts))
     found = checks.inspect(session, state, hosts, history.chains(runs), request)
     how = request.reboots.model_copy(update={"boot_ids": found.boot_ids})
-    batches = reboot.batches(cluster, found.names, found.begun, how.max_unavailable)
     nodes = {name: node for name in found.names if (node := state.node(name))}
     ready = {name for name, node in nodes.items() if node.ready} - found.rebooted
     drain = request.drain.model_copy(update={"nodes_return": True})
-    # Later batches find the nodes in service that an earlier run left cordoned.
-    later = tuple(_in_service(node) if node.name in found.begun else node for node in state.nodes)
-    drained = [names for batch in batches if (names := [name for name in batch if name in ready])]
-    forecasts = [*_forecasts(session, ClusterState(server_version=state.server_version, nodes=later), drained, drain)]
-    obstacles.refuse([each for result in forecasts for each in result.obstacles])
+    later = workloads.in_service(state, found.begun)
+    requested = reboot.batches(cluster, found.names, found.begun, how.max_unavailable)
+    predicted = [*workloads.forecasts(session, later, requested, ready, drain)]
+    batches, forecasts = [batch for batch, _ in predicted], [result for _, result in predicted]
     pods = [pod for result in forecasts for pod in result.pods]
+    refused = [*workloads.still_down(session, later, nodes, pods), *(o for each in forecasts for o in each.obstacles)]
+    lasting = [each for each in refused if each.cause in {Cause.no_return, Cause.still_down}]
+    if lasting and request.skip_unhealthy:
+        rest = _plan(session, request, runs, {*done, *(each.node for each in lasting)}, progress)
+        skipped = (f"{each.node} is not rebooted: {each.display_name}; {each.remedy}" for each in lasting)
+        present = tuple(name for name in rest.present if name in done)
+        return rest.model_copy(update={"present": present, "warnings": (*rest.warnings, *skipped)})
+    obstacles.refuse(refused)
     states, by_name = reboot.RebootStates(nodes, ready, found.rebooted), {host.name: host for host in hosts}
     return Plan(
         change=reboot.CHANGE,
@@ -131,24 +130,3 @@ def _plan(
         pods=tuple(pods),
         reboot=how,
     )
-
-
-def _in_service(node: Node) -> Node:
-    taints = tuple(taint for taint in node.spec.taints if not taint.key.startswith("node.kubernetes.io/"))
-    spec = node.spec.model_copy(update={"unschedulable": False, "taints": taints})
-    status = node.status.model_copy(update={"conditions": (Condition(type="Ready"),)})
-    return node.model_copy(update={"spec": spec, "status": status})
-
-
-def _forecasts(session: Session, state: ClusterState, batches: Sequence[list[str]], drain: Drain) -> Iterator[Forecast]:
-    """Yield the forecast of each batch's drain, with all other nodes in service; pods are read once for all."""
-    if len(batches) <= 1:
-        yield from (check_drain(session, state, batch, drain) for batch in batches)
-        return
-    names = [name for batch in batches for name in batch]
-    own = read_workload(session, state, names)
-    everything = cache(lambda: own if len(names) == len(state.nodes) else read_workload(session, state))
-    for batch in batches:
-        sample = {name: own.pods[name] for name in (*names[:_SAMPLE], *batch)}
-        result = forecast(replace(own, pods=sample), batch, drain)
-        yield result if result.fits else forecast(everything(), batch, drain)

@@ -141,9 +141,10 @@ def choose(cluster: Cluster, state: ClusterState, names: Sequence[str], *, dead:
         else:
             by_hand = f"its Node has no address that --dead could check, so run: scaler kubectl -- delete node {name}"
             lost = "use --dead" if node and node.internal_ip else by_hand
+            add = f"scaler add-node {(node and node.internal_ip) or 'ADDRESS'} --name {name}"
             raise InputError(
                 f"{name} is a node of the cluster, but not in {cluster.hosts_file}: it cannot be reached to be cleaned",
-                hint=f"put it under 'workers' there; if it is permanently lost, {lost}",
+                hint=f"add it there first: {add}; if it is permanently lost, {lost}",
             )
     return tuple(chosen)
 

@@ -6,10 +6,15 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.workers import add, remove
 from scaler.app.workers.scale import find_pool
+from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
+from scaler.gateways.kube import pods
 from scaler.model import node_marks, versions
+from scaler.model.node_marks import Marks
 from scaler.model.summaries import as_lines, host_list
+from scaler.plan import inheritance
+from scaler.plan.drain.obstacles import Cause, Obstacle, refuse
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import replace_node
 from scaler.plan.standby import natural_key
@@ -19,16 +24,23 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
-    from scaler.model.state import ClusterState
+    from scaler.model.state import ClusterState, Node
 
 
 class WorkerReplacement(NamedTuple):
-    """The worker to replace, and the name of the new host; without one, it is taken from standby."""
+    """The worker to replace, and the name of the new host; without one, it is taken from standby.
+
+    The new node inherits no label or taint with a key in ``no_inherit``. Taints that may mark a fault are inherited
+    only with ``all_taints``. A resumed run has the ``marks`` of its confirmed plan.
+    """
 
     old: str
     new: str = ""
     drain: Drain = Drain()
     dead: bool = False
+    no_inherit: tuple[str, ...] = ()
+    all_taints: bool = False
+    marks: Marks | None = None
 
 
 def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[[str], None]) -> Plan:
@@ -54,14 +66,61 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
         dead=request.dead,
         to_standby=not request.dead and old not in cluster.loadbalancers,
         state=state,
-        joining=not (named and named in cluster.workers),
+        joining=not (named and named in cluster.workers and state.node(named.name)),
         progress=progress,
     )
     if removal.empty:
         raise InputError(f"{name} is not a worker", hint="workers: " + host_list(h.name for h in cluster.working()))
     addition = _addition(session, [named] if named else spares(session, removal.hosts[0]), removal.hosts[0], progress)
+    plan = replace_node.plan(addition, removal)
+    if not plan.joins:
+        return plan
+    plan = _with_marks(session, state, plan, request)
     node = state.node(name)
-    return replace_node.plan(addition, removal, node_marks.shared([node]) if node else node_marks.Marks())
+    return _with_forecast(session, state, plan, node, request) if node else plan
+
+
+def _with_marks(session: Session, state: ClusterState, plan: Plan, request: WorkerReplacement) -> Plan:
+    """Return ``plan`` with the labels and taints that the new node inherits, and has kept on standby."""
+    cluster, old, new = session.cluster, plan.leaving[0], plan.joining[0]
+    node, given = state.node(old.name), inheritance.of_inventory(cluster, new).keys
+    marks = plan.marks.get(new.name, Marks()) | (node_marks.shared([node]) if node else Marks())
+    unused = sorted(set(request.no_inherit) - (marks.keys - given))
+    warnings = [
+        f"--no-inherit {key} has no effect: {new.name} inherits no label or taint with this key" for key in unused
+    ]
+    marks = request.marks or marks.without(request.no_inherit)
+    running = pods.on_node(session.kube, old.name) if marks.taints else []
+    for taint in inheritance.unexplained(cluster, state, old, running, marks.without(given)):
+        word = Marks(taints=(taint,)).words[0]
+        about = f"the taint {word}, which is not of the pool, and which no pod of {old.name} names in a toleration"
+        if request.all_taints:
+            warnings.append(f"{new.name} inherits {about}; to leave it out, use --no-inherit {taint.key}")
+        else:
+            marks = marks.model_copy(update={"taints": tuple(each for each in marks.taints if each != taint)})
+            command = f"scaler kubectl -- taint node {new.name} {word}"
+            warnings.append(f"{new.name} does not inherit {about}; to add it afterwards: {command}")
+    by_host = {
+        name: each for name, each in (plan.marks | {new.name: marks}).items() if each.words or name in plan.marks
+    }
+    return plan.model_copy(update={"marks": by_host, "warnings": (*plan.warnings, *warnings)})
+
+
+def _with_forecast(session: Session, state: ClusterState, plan: Plan, old: Node, request: WorkerReplacement) -> Plan:
+    """Return ``plan`` with the pods that the new node does not accept either; may raise PreflightError."""
+    host, drain = plan.joining[0], request.drain
+    marks = plan.marks.get(host.name, Marks()) | inheritance.of_inventory(session.cluster, host)
+    new = inheritance.expected_node(host.name, old, marks, request.no_inherit)
+    after = state.model_copy(update={"nodes": (new, *(node for node in state.nodes if node.name != new.name))})
+    allowing = drain.model_copy(update={"allow_pending": True})
+    pending = {p.key: p for p in check_drain(session, after, [old.name], allowing, dead=request.dead).pods if p.pending}
+    if old.ready and not drain.allow_pending:
+        remedy = f"change the workloads, or the labels and taints that {new.name} inherits (--no-inherit KEY)"
+        refuse([Obstacle(old.name, Cause.room, f"{key} ({pod.reason})", remedy) for key, pod in pending.items()])
+    usable = any(node.takes_pods for node in after.nodes if node.name != old.name)
+    warnings = () if usable else (f"no node is left that takes pods without tolerations: {new.name} is tainted",)
+    leaving = tuple(pending.get(pod.key, pod) for pod in plan.pods)
+    return plan.model_copy(update={"pods": leaving, "warnings": (*plan.warnings, *warnings)})
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -70,12 +129,19 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     old = [h.name for h in plan.leaving if h.name in workers or kube.nodes(session.kube, [h.name])]
     if not old:
         return plan.model_copy(update={"hosts": (), "steps": (), "joins": (), "warnings": ()})
-    request = WorkerReplacement(old[0], "".join(plan.joins), plan.drain or Drain(), bool(plan.dead))
+    new = "".join(plan.joins)
+    marks = plan.marks.get(new, Marks())
+    request = WorkerReplacement(old[0], new, plan.drain or Drain(), bool(plan.dead), all_taints=True, marks=marks)
     return prepare(session, request, progress=progress)
 
 
 def next_outdated(
-    session: Session, done: Sequence[Plan], *, pool: str | None, drain: Drain, progress: Callable[[str], None]
+    session: Session,
+    done: Sequence[Plan],
+    *,
+    pool: str | None,
+    request: WorkerReplacement,
+    progress: Callable[[str], None],
 ) -> Plan:
     """Return the plan for the next worker with a kubelet older than ``kubernetes_version``; may be empty."""
     find_pool(session.cluster, pool)
@@ -90,7 +156,7 @@ def next_outdated(
     begun = _begun(session, state)
     names.sort(key=lambda name: name not in begun)
     added = [name for each in done for name in each.joins]
-    plan = prepare(session, WorkerReplacement(names[0], drain=drain), progress=progress)
+    plan = prepare(session, request._replace(old=names[0]), progress=progress)
     if stale := old & {*added, plan.from_model.compared if plan.from_model else ""}:
         raise PreflightError(
             f"new nodes get the kubelet of {', '.join(sorted(stale))}, which is older than {wanted}",

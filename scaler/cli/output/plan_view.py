@@ -10,6 +10,7 @@ from scaler.cli.output import certs_view, replacement_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
+from scaler.model.node_marks import Marks
 from scaler.model.summaries import FEW, by_host, by_named_host, host_list, shown
 from scaler.plan import pods
 from scaler.plan.plan import Plan
@@ -163,6 +164,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     if plan.empty:
         return
     _print(_notes(plan), "yellow")
+    _section("Inherited labels and taints:", _inherited(plan, verbose=verbose))
     _print(_steps(plan, cluster) if verbose else _reboot_order(plan) if reboots else _phases(plan))
     _section("Preparation, which is not rolled back:", _preparations(plan, verbose=verbose))
     _print([f"Command: {reboots.command}"] if reboots and reboots.command else [])
@@ -276,6 +278,19 @@ def _preparations(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
     for name, preparation in prepare_hosts.planned(plan).items():
         text = preparation.text if preparation else "after its boot, turn swap off and install packages, if needed"
         hosts.setdefault(text, []).append(name)
+    yield from (f"{_names(names, verbose=verbose)}: {text}" for text, names in hosts.items())
+
+
+def _inherited(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
+    """Yield what joining nodes get from the node that they replace, or have kept on standby."""
+    if not isinstance(plan, Plan):
+        return
+    hosts = dict[str, list[str]]()
+    for host in plan.joining:
+        marks = plan.marks.get(host.name, Marks())
+        for kind, part in (("labels", Marks(labels=marks.labels)), ("taints", Marks(taints=marks.taints))):
+            if part.words:
+                hosts.setdefault(f"{kind} {', '.join(part.words)}", []).append(host.name)
     yield from (f"{_names(names, verbose=verbose)}: {text}" for text, names in hosts.items())
 
 

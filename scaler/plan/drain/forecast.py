@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.model.pods import HOSTNAME
 from scaler.plan.drain import annotations as drain_annotations
 from scaler.plan.drain import budgets, fates, placement, scheduling
 from scaler.plan.drain.fates import describe_finalizers
@@ -42,8 +43,10 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     stranded = {} if drain.nodes_return else fates.stranded_claims(workload, names)
     local = fates.local_claims(workload, stranded)
     leaving = fates.classify_pods([*pods.values()], local, workload.jobs)
-    if not joining:
-        leaving = _placed(workload, names, leaving, pods)
+    leaving = _placed(workload, names, leaving, pods, joining=joining)
+    if drain.nodes_return:
+        back = {pod.key for pod in leaving if pod.pending and not _return_hint(workload, pods[pod.key])}
+        leaving = tuple(pod.model_copy(update={"returns": pod.key in back}) for pod in leaving)
     evicted = [pods[pod.key] for pod in leaving if not pod.stays and not pods[pod.key].metadata.deleted]
     used = {claim for pod in evicted for claim in pod.claims}
     idle = {claim: node for claim, node in stranded.items() if claim not in used}
@@ -56,10 +59,16 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
         if claim in local and not drain.delete_emptydir_data:
             found.append(Obstacle(node, Cause.data, volume))
         warnings.append(f"{node}: no node that stays can use {volume}")
-    if not drain.allow_pending and not _is_last(workload, names):
-        # The option for the loss of a local volume covers its pod.
-        missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
-        found += [Obstacle(p.node, Cause.room, f"{p.key} ({p.reason})", "add a node, or make room") for p in missing]
+    # The option for the loss of a local volume covers its pod. A pod that is down already blocks no replacement.
+    missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
+    for pod in (pod for pod in missing if pods[pod.key].working or not joining):
+        if drain.nodes_return and not pod.returns and pods[pod.key].working:
+            found.append(Obstacle(pod.node, Cause.no_return, pod.key, _return_hint(workload, pods[pod.key])))
+        if not drain.allow_pending and (joining or not _is_last(workload, names)):
+            pinned = _is_pinned(workload, pods[pod.key])
+            remedy = "remove nodeName from the workload's pod template" if pinned else "add a node, or make room"
+            cause = Cause.down if drain.nodes_return else Cause.room
+            found.append(Obstacle(pod.node, cause, f"{pod.key} ({pod.reason})", remedy))
     lost = {pod.key for pod in leaving if not pod.starts_elsewhere}
     held = [*budgets.find_blocked(workload.budgets, evicted, lost)]
     found += [_obstacle(each) for each in held if each.final]
@@ -67,8 +76,17 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     return Forecast(leaving, tuple(found), (*warnings, *_tight(leaving)))
 
 
+def _is_pinned(workload: Workload, pod: Pod) -> bool:
+    return pod.owner is not None and pod.owner.uid in workload.pinned
+
+
+def _return_hint(workload: Workload, pod: Pod) -> str:
+    # A pod with a nodeName bypasses the scheduler.
+    return "" if _is_pinned(workload, pod) else scheduling.return_hint(pod, workload.by_name[pod.spec.node])
+
+
 def _placed(
-    workload: Workload, names: Collection[str], leaving: Sequence[Leaving], pods: Mapping[str, Pod]
+    workload: Workload, names: Collection[str], leaving: Sequence[Leaving], pods: Mapping[str, Pod], *, joining: bool
 ) -> tuple[Leaving, ...]:
     # Only a StatefulSet waits with the replacement until a terminating pod has ended.
     moving = [
@@ -77,7 +95,13 @@ def _placed(
         if pod.fate is Fate.ordered or (pod.fate is Fate.moves and not pods[pod.key].metadata.deleted)
     ]
     staying = [node for node in workload.nodes if node.name not in names and node.name in workload.pods]
-    places = placement.places(workload, [pod for pod in moving if not pod.placeholder], staying)
+    moving = [pod for pod in moving if not pod.placeholder]
+    tied = {
+        p.key: f"its node selector names {p.spec.node}" for p in moving if joining and HOSTNAME in p.spec.node_selector
+    }
+    tied |= {p.key: f"its template sets nodeName: {p.spec.node}" for p in moving if _is_pinned(workload, p)}
+    places = {} if joining else placement.places(workload, [pod for pod in moving if pod.key not in tied], staying)
+    places |= {key: placement.PodPlacement(pending=reason) for key, reason in tied.items()}
 
     def with_place(pod: Leaving) -> Leaving:
         if pod.key not in places:

@@ -26,6 +26,9 @@ class Cause(Enum):
     daemon = ("these are a DaemonSet's and end with the node", "--ignore-daemonsets")
     data = ("these lose data that is on the node", "--delete-emptydir-data")
     room = ("these fit on no node that stays", "--allow-pending")
+    down = ("these fit on no other node, and are down during the reboot", "--allow-pending")
+    no_return = ("these fit on no other node, and do not come back after the reboot", "")
+    still_down = ("these are still down after an earlier drain", "")
     budget = ("these can never be evicted", "")
     protected = ("an annotation protects these", "")
 

@@ -82,6 +82,22 @@ def tolerates_cordon(pod: Pod) -> bool:
     return _passes(pod, _CORDONED)
 
 
+def return_hint(pod: Pod, node: Node) -> str:
+    """Return what an operator must do before ``node`` accepts ``pod`` again after a reboot; empty if nothing."""
+    name, spec, steps = node.name, pod.spec, []
+    if node.spec.unschedulable and not tolerates_cordon(pod):
+        steps.append(f"{name} is cordoned: scaler kubectl -- uncordon {name}")
+    # Kubernetes removes its own taints when the node is healthy.
+    for taint in node.spec.taints:
+        if not (_passes(pod, taint) or taint.key.startswith("node.kubernetes.io/")):
+            steps += [f"{name} is tainted: scaler kubectl -- taint node {name} {taint.key}:{taint.effect}-"]
+    for key, value in sorted(spec.node_selector.items() - node.metadata.labels.items()):
+        steps.append(f"{name} lacks a label: scaler kubectl -- label node {name} {key}={value} --overwrite")
+    if spec.affinity.nodes and not spec.affinity.nodes.selects(node):
+        steps.append(f"give {name} the labels that the node affinity of {pod.key} requires")
+    return "; ".join(steps)
+
+
 def _passes(pod: Pod, taint: Taint) -> bool:
     return taint.effect == "PreferNoSchedule" or any(_tolerates(each, taint) for each in pod.spec.tolerations)
 

@@ -5,18 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from scaler.model.node_marks import Marks
     from scaler.plan.plan import Plan
 
 CHANGE = "replace-node"
 
 
-def plan(addition: Plan, removal: Plan, carried: Marks) -> Plan:
-    """Return both plans as one, in which the new node gets the ``carried`` labels and taints; either may be empty."""
-    marks = {
-        host.name: addition.marks[host.name] | carried if host.name in addition.marks else carried
-        for host in addition.hosts
-    }
+def plan(addition: Plan, removal: Plan) -> Plan:
+    """Return both plans as one; either may be empty."""
     joined = [f"{name} has joined already, in an earlier run of this replacement" for name in addition.present]
     of_removal = {name: getattr(removal, name) for name in ("leaves", "dead", "drain", "seen", "pods", "to_standby")}
     return addition.model_copy(
@@ -30,7 +25,7 @@ def plan(addition: Plan, removal: Plan, carried: Marks) -> Plan:
             "untouched": removal.untouched,
             "on_failure": "undo",
             "joins": tuple(host.name for host in addition.hosts),
-            "marks": removal.marks | {name: each for name, each in marks.items() if each.words},
+            "marks": removal.marks | {name: each for name, each in addition.marks.items() if each.words},
             "entries": addition.entries or removal.entries,
         }
     )

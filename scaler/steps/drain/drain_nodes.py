@@ -4,18 +4,21 @@ The API enforces PodDisruptionBudgets: an eviction that it refuses is requested 
 StatefulSet are evicted one at a time, the highest ordinal first; each must run on its new node before the next one is
 evicted. A pod that comes back to the cordoned node is not evicted again, and ends with the node. The pods of a
 permanently lost node are deleted at once, since it has no kubelet to terminate them. Those of a cloud's node that
-does not report are evicted, and end with its machine.
+does not report are evicted, and end with its machine. No pod is evicted while a workload is short after an earlier
+drain of the same change.
 """
 
 from __future__ import annotations
 
 import math
+from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from scaler.errors import ScalerError, StepError, UnreachableError
-from scaler.gateways.clock import wait_while
+from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import KubeError, NotFoundError, nodes, pods
 from scaler.gateways.parallel import run_each
+from scaler.gateways.timeouts import Exact
 from scaler.model.workload import Workload
 from scaler.plan import pods as plan_pods
 from scaler.plan.drain import obstacles
@@ -67,7 +70,21 @@ class DrainNodes(Irreversible):
         found = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
         names = [host.name for host in hosts if host.name in found]
         failures = {name: not_planned(found[name]) for name in names if not is_same(context.plan, found[name])}
-        return failures | drain_in_parallel(context, [name for name in names if name not in failures])
+        names = [name for name in names if name not in failures]
+        with_retries = partial(
+            retry,
+            context.clock,
+            when=lambda e: isinstance(e, UnreachableError),
+            seconds=Exact((context.plan.drain or Drain()).timeout),
+            pause=lambda _: EVERY,
+        )
+        with_retries(lambda: context.evicted.record(names))
+        for group in context.evicted.groups(names):
+            with_retries(context.evicted.refresh)
+            failures |= drain_in_parallel(context, group)
+            for name in group:
+                context.evicted.end_drain(name, failed=name in failures)
+        return failures
 
 
 def drain_in_parallel(context: RunContext, names: Sequence[str], *, replaced: bool = True) -> Failures:
@@ -121,6 +138,8 @@ class _Drain:
         self._rest: list[Leaving] = []
         self._attached: list[str] = []
         self._api_error = ""
+        # The pods of earlier drains that this one waits for; None before the first check.
+        self._held = None if replaced else ""
         # StatefulSet pods that wait for a pod of another node, and for which one.
         self._waiting: dict[str, str] = {}
         # Controllers whose pods will stay Pending, according to the plan.
@@ -185,13 +204,15 @@ class _Drain:
         if self._broken is None:
             self._give_up_on_silent_kubelet(here)
         self._rest = [pod for pod in classified if not pod.stays and pod.uid not in self._returned]
-        if self._controllers is None:
-            self._controllers = replacements.controllers(self._kube, self._replaced())
         self._attached = self._still_attached(here)
         ending = [pod for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
         if self._broken:
             self._broken.terminate([self._pods[pod.uid] for pod in ending])
         turn = self._turns.next_turn(self._name, self._rest, ending, self._is_back)
+        if self._is_held():
+            return False
+        if self._controllers is None:
+            self._controllers = replacements.controllers(self._kube, self._replaced())
         self._waiting = turn.waiting
         others = [pod for pod in self._rest if pod.fate is not plan_pods.Fate.ordered]
         self._evict([pod for pod in (*others, *turn.pods) if pod not in ending])
@@ -207,6 +228,22 @@ class _Drain:
             owners = ", ".join(f"{each.namespace}/{each.owner.name}" for each in self._incomplete)
             self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
         return not self._incomplete
+
+    def _is_held(self) -> bool:
+        """Return whether pods of earlier drains are down; raises StepError if this run has waited for them already."""
+        if self._held == "":
+            return False
+        evicted = self._context.evicted
+        down = evicted.blocking(self._name)
+        if down and evicted.has_failed:
+            raise StepError(f"not drained, because pods are {down}")
+        if down:
+            self._context.say(f"{self._name}: waiting until the pods of an earlier drain are Ready")
+        elif self._held:
+            # More pods are Ready than when they were counted.
+            evicted.record([self._name])
+        self._held = down
+        return bool(down)
 
     def _give_up_on_silent_kubelet(self, here: list[Pod]) -> None:
         """Let the evicted pods of a cloud's node end with its machine, if no kubelet terminates them."""
@@ -292,6 +329,8 @@ class _Drain:
         """Return the reasons why the node is not drained yet, pod by pod."""
         if self._api_error:
             return [self._api_error]
+        if self._held:
+            return [f"pods are {self._held}"]
         result = [self._why_refused(pod) for pod in self._rest if pod.key in self._blocked]
         ending = [pod.key for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
         if ending:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
-from scaler.gateways.kube import nodes, pods
+from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import Exact
 from scaler.plan.plan import Drain
 from scaler.steps.base import Irreversible, failures_on
-from scaler.steps.drain import replacements
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
+from scaler.steps.drain.evicted import forget_hint
 from scaler.steps.etcd.health import converge
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
@@ -37,11 +37,7 @@ class CordonForReboot(CordonNodes):
                 or context.is_ours(node.metadata.annotations.get(LEAVING_ANNOTATION, ""), node.name)
             )
         ]
-        for host in ours:
-            lasting = [pod for pod in pods.on_node(context.kube, host.name) if pod.spec.restart_policy == "Always"]
-            context.controllers[host.name] = replacements.controllers(
-                context.kube, [p for p in lasting if not p.mirror]
-            )
+        context.evicted.record([*found])
         return super().apply(context, ours) if ours else {}
 
 
@@ -60,17 +56,11 @@ class UncordonAfterReboot(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon all nodes, then wait for each one's workloads."""
-        seconds = (context.plan.drain or Drain()).timeout
+        seconds, evicted = (context.plan.drain or Drain()).timeout, context.evicted
 
         def wait(host: Host) -> None:
-            def missing() -> str:
-                before = context.controllers.get(host.name, [])
-                left = replacements.incomplete(context.kube, before, context.warn, allow_pending=False)
-                return ", ".join(f"{each.owner.kind} {each.namespace}/{each.owner.name}" for each in left)
-
-            if owners := converge(context.clock, missing, timeout=Exact(seconds), every=1.0):
-                why = f"{seconds} s after it was uncordoned, fewer pods are Ready than before its reboot: {owners}"
-                raise StepError(why, hint="see scaler kubectl -- get pods --all-namespaces")
+            if down := converge(context.clock, lambda: evicted.missing(host.name), timeout=Exact(seconds), every=1.0):
+                raise StepError(f"pods are not Ready {seconds} s after its reboot: {down}", hint=forget_hint(host.name))
 
         for host in hosts:
             CORDON_NODES.undo(context, host)

@@ -1,0 +1,111 @@
+"""Predict what a rolling reboot does to the workloads, batch by batch."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cache
+from typing import TYPE_CHECKING
+
+from scaler.engine.pod_evictions import read_workload
+from scaler.gateways.kube import pods
+from scaler.model.state import Condition
+from scaler.model.summaries import host_list
+from scaler.plan.drain import batches as drain_batches
+from scaler.plan.drain import scheduling
+from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.drain.obstacles import Cause, Obstacle
+from scaler.steps.drain import evicted, replacements
+from scaler.steps.host_identity import LEAVING_ANNOTATION
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.pods import Pod
+    from scaler.model.state import ClusterState, Node
+    from scaler.model.workload import Workload
+    from scaler.plan.plan import Drain
+    from scaler.plan.pods import Leaving
+
+# The pods of a batch are first packed into this many other nodes, so that a batch costs the same in a large cluster.
+_SAMPLE = 16
+
+
+def in_service(state: ClusterState, begun: Collection[str]) -> ClusterState:
+    """Return ``state`` as later batches find it: the nodes that an earlier run has ``begun`` are back."""
+
+    def back(node: Node) -> Node:
+        taints = tuple(taint for taint in node.spec.taints if not taint.key.startswith("node.kubernetes.io/"))
+        cordoned = node.spec.unschedulable and LEAVING_ANNOTATION not in node.metadata.annotations
+        spec = node.spec.model_copy(update={"unschedulable": cordoned, "taints": taints})
+        status = node.status.model_copy(update={"conditions": (Condition(type="Ready"),)})
+        return node.model_copy(update={"spec": spec, "status": status})
+
+    return state.model_copy(update={"nodes": tuple(back(n) if n.name in begun else n for n in state.nodes)})
+
+
+def forecasts(
+    session: Session, state: ClusterState, batches: Sequence[Sequence[str]], drained: Collection[str], drain: Drain
+) -> Iterator[tuple[Sequence[str], Forecast]]:
+    """Yield the batches, split where a workload needs that, each with the forecast for its ``drained`` nodes."""
+    names = [name for batch in batches for name in batch if name in drained]
+    if not names:
+        yield from ((batch, Forecast()) for batch in batches)
+        return
+    own = read_workload(session, state, names)
+    # The pods that cannot return to their node, by the node that they move to.
+    moved: dict[str, list[Pod]] = {}
+
+    @cache
+    def sample() -> dict[str, Sequence[Pod]]:
+        others = [node.name for node in state.nodes if node.takes_pods and node.name not in own.pods]
+        read = pods.by_node(session.kube, (), others[: max(0, _SAMPLE - len(names))])
+        return {**read, **{name: own.pods[name] for name in names[:_SAMPLE]}}
+
+    everything = cache(lambda: own.pods if len(names) == len(state.nodes) else pods.by_node(session.kube, state.nodes))
+
+    def predict(batch: Sequence[str]) -> Iterator[tuple[Sequence[str], Forecast]]:
+        here = {name: [*own.pods[name], *moved.get(name, ())] for name in batch if name in drained}
+        result = forecast(replace(own, pods=here), here, drain)
+        for others in (sample, everything):
+            result = result if result.fits else forecast(replace(own, pods={**others(), **here}), here, drain)
+        parts = drain_batches.for_reboot(batch, result.pods)
+        if len(parts) == 1:
+            for pod in _moved_for_good(replace(own, pods=here), result.pods):
+                moved.setdefault(pod.spec.node, []).append(pod)
+            yield batch, result
+            return
+        warning = f"{host_list(batch)} do not reboot together, since more pods of one workload would be down"
+        for part in parts:
+            yield from ((group, each._replace(warnings=(*each.warnings, warning))) for group, each in predict(part))
+
+    for batch in batches:
+        yield from predict(batch)
+
+
+def _moved_for_good(workload: Workload, leaving: Sequence[Leaving]) -> Iterator[Pod]:
+    """Yield the pods that their node does not accept again, as they run on the node with room for them."""
+    room = {pod.key: pod.room_on for pod in leaving}
+    for name, here in workload.pods.items():
+        for pod in here:
+            if room[pod.key] and scheduling.return_hint(pod, workload.by_name[name]):
+                yield pod.model_copy(update={"spec": pod.spec.model_copy(update={"node": room[pod.key]})})
+
+
+def still_down(
+    session: Session, state: ClusterState, names: Collection[str], leaving: Sequence[Leaving]
+) -> Iterator[Obstacle]:
+    """Yield the pods that an earlier run left down, if this run would wait for them in vain, or evict more replicas."""
+    for node in state.nodes:
+        for each in replacements.incomplete(session.kube, evicted.recorded(node)):
+            if node.name in names:
+                waiting = [pod for pod in replacements.not_working(session.kube, each) if not pod.spec.node]
+                blocked = [node.name] if any(scheduling.return_hint(pod, node) for pod in waiting) else []
+            else:
+                down = {pod.key for pod in replacements.not_working(session.kube, each)}
+                replicas = (pod for pod in leaving if (pod.namespace, pod.owner) == each.key and not pod.stays)
+                blocked = sorted({pod.node for pod in replicas if pod.key not in down})
+            for name in blocked:
+                subject, hint = evicted.describe(session.kube, each, node)
+                remedy = f"{hint}; {evicted.forget_hint(node.name)}"
+                yield Obstacle(name, Cause.still_down, f"{subject} (from {node.name})", remedy)

@@ -1,0 +1,34 @@
+"""Split the nodes of a batch where draining them together would take a workload down."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.plan.pods import Fate
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.plan.pods import Leaving
+
+
+def split(names: Sequence[str], conflicts: Callable[[Sequence[str]], bool]) -> list[list[str]]:
+    """Put each node into the first group that it can join without ``conflicts``."""
+    groups: list[list[str]] = []
+    for name in names:
+        if group := next((each for each in groups if not conflicts([*each, name])), None):
+            group.append(name)
+        else:
+            groups.append([name])
+    return groups
+
+
+def for_reboot(names: Sequence[str], pods: Sequence[Leaving]) -> list[list[str]]:
+    """Split a batch, so that a workload with a pod that waits for its node has no pod on the group's other nodes."""
+    nodes = {(pod.namespace, pod.owner): set[str]() for pod in pods if pod.pending}
+    for pod in pods:
+        if pod.fate is not Fate.finished and (pod.namespace, pod.owner) in nodes:
+            nodes[pod.namespace, pod.owner].add(pod.node)
+    # A pod that cannot return to its node may fit on another node of the batch.
+    alone = {pod.node for pod in pods if pod.pending and not pod.returns}
+    return split(names, lambda group: bool(alone & {*group}) or any(len(n & {*group}) > 1 for n in nodes.values()))
