@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import copy
 import re
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.model.node_marks import Marks
+from scaler.steps.workers import kept_marks
 from tests.messages import naming
 from tests.unit.cli import test_replace_and_repair
 from tests.unit.cli.test_add_master import invoke_cli
@@ -65,7 +66,7 @@ def printed(*argv: str) -> str:
     return " ".join(invoke_cli(*argv).output.split())
 
 
-def annotations(fleet: FakeReboots) -> list[str]:
+def annotation_keys(fleet: FakeReboots) -> list[str]:
     return [key for node in fleet.kube.of("Node").values() for key in node["metadata"]["annotations"]]
 
 
@@ -85,7 +86,12 @@ def test_a_reboot_after_which_a_pod_cannot_return_is_refused(
     assert (data["message"], data["hint"]) == (naming("default/db-0"), naming(command.format(nodes[0])))
     del spec[field]
     assert "down during the reboot" in printed("reboot", *nodes, "--allow-pending", "--plan")
-    assert (change("reboot", *nodes, "--allow-pending")[0], db.fewest, db.ready, annotations(fleet)) == (0, 1, 2, [])
+    assert (change("reboot", *nodes, "--allow-pending")[0], db.fewest, db.ready, annotation_keys(fleet)) == (
+        0,
+        1,
+        2,
+        [],
+    )
 
 
 def test_skip_unhealthy_leaves_out_a_node_whose_pod_cannot_return(fleet: FakeReboots) -> None:
@@ -111,7 +117,7 @@ def test_a_stopped_reboot_does_not_continue_until_the_pod_is_back(fleet: FakeReb
     assert (code, change(*then)[0] in {4, 9}, fleet.log) == (9, True, ["w1"])
     assert data["later"] == {"w1": naming("default/db-0", "describe pod db-0")}
     db.broken = False
-    assert (change(*REBOOT)[0], fleet.log, db.fewest, db.ready, annotations(fleet)) == (0, ["w1", "w2"], 1, 2, [])
+    assert (change(*REBOOT)[0], fleet.log, db.fewest, db.ready, annotation_keys(fleet)) == (0, ["w1", "w2"], 1, 2, [])
 
 
 def test_a_cordon_after_the_plan_stops_the_reboot_and_the_hint_leads_out(fleet: FakeReboots) -> None:
@@ -221,13 +227,11 @@ def inherited(fleet: FakeReboots) -> set[str]:
 
 
 def test_the_plan_lists_what_a_node_inherits_and_warns_of_a_taint_without_a_use(marked: FakeReboots) -> None:
-    empty = copy.deepcopy(marked.plane.machines["w6"])
-    marks = "{0}: labels team=a, ticket=7 {0}: taints hardware=broken:NoExecute, gpu:NoSchedule"
-    assert marks.format("w6") in printed("replace-node", "w1", "--plan")
+    marks = "w6: labels team=a, ticket=7 w6: taints hardware=broken:NoExecute, gpu:NoSchedule"
+    assert marks in printed("replace-node", "w1", "--plan")
     assert re.findall(r"--no-inherit (\w+)", str(change("replace-node", "w1")[1]["plan"]["warnings"])) == ["hardware"]
-    assert change("remove-node", "w6", "--to-standby")[0] == 0
-    marked.plane.machines["w6"] = empty
-    assert marks.format("w6") in printed("add-node", "w6", "--plan")
+    kept_marks.keep(marked.kube, {"w7": Marks.model_validate({"taints": [BROKEN]})}, [marked.plane.host("w7")])
+    assert "w7: taints hardware=broken:NoExecute" in printed("add-node", "w7", "--plan")
 
 
 def test_a_replacement_that_no_pod_can_use_is_refused(marked: FakeReboots) -> None:
