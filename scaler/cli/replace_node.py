@@ -130,8 +130,6 @@ def replace_node(
                 f"cluster {known.name} is of kind {known.settings.kind}: NEW, --dead and --outdated are not for it",
                 hint="the cloud creates the new machine; for another version, use pool replace",
             )
-        if no_inherit:
-            report.warn(f"--no-inherit has no effect: the nodes of cluster {known.name} get the labels of their pool")
         how = ReplaceOptions(drain, verify=verify, autoscaler=autoscaler or "")
         change_pools(report, known, f"replace-node {old}", lambda session: use_case.replace_node(session, old, how))
 

@@ -40,6 +40,7 @@ _ON_OWN_HOSTS = (
 )
 _IN_CLOUDS = (
     _Unused("--commit", (), "scaler does not change the inventory of a managed cluster"),
+    _Unused("--no-inherit", (), "the nodes of a managed cluster get the labels and taints of their pool"),
     _Unused("--prepare", (), "the cloud sets up the machines of a managed cluster"),
     _Unused(
         "--name --user --port --key --node-ip --keep-going",

@@ -45,7 +45,7 @@ def check_drain(
     leaving = {name for name in names if state.node(name)}
     if not leaving:
         return Forecast()
-    complete = workload is not None
+    complete = workload is not None or joining
     workload = workload or read_workload(session, state, leaving)
     workload = replace(workload, budgets=()) if dead else workload
     result = forecast(workload, leaving, drain, joining=joining)

@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from scaler.pki.renewal import Signer
     from scaler.plan.plan import Plan
     from scaler.preflight import Finding
-    from scaler.steps.drain.replacements import Controller
 
 __all__ = ["Failures", "Irreversible", "Step", "StepContext"]
 
@@ -74,9 +73,8 @@ class StepContext(RunContext):
     signer: Signer | None = None
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
-    # For hosts that reboot: the boot ID before that, and the controllers of their pods before the drain.
+    # For hosts that reboot: the boot ID before that.
     boot_ids: dict[str, str] = field(default_factory=dict)
-    controllers: dict[str, list[Controller]] = field(default_factory=dict)
     # The hosts that this run powered on, and the checks that they could not get before it.
     powered_on: set[str] = field(default_factory=set)
     preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None

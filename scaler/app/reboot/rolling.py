@@ -51,7 +51,8 @@ def prepare(session: Session, request: RebootRequest, *, progress: Callable[[str
     names = {host.name for host in choose(session.cluster, request.names, request.pool)}
     since = session.clock.now() - CONTINUED_FOR
     unfinished = [run for name, run in _last_reboots(runs).items() if name in names and name not in run.finished]
-    last = max(unfinished, key=lambda run: run.order, default=None)
+    abandoned = {run.abandons for run in runs}
+    last = max((run for run in unfinished if run.name not in abandoned), key=lambda run: run.order, default=None)
     if not (last and last.plan and last.last and checks.is_reboot_with(last, request.reboots.command)):
         return _plan(session, request, runs, set(), progress)
     done = {*last.finished, *last.plan.present} if last.last.at > since and not request.if_required else set()

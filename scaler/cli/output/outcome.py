@@ -9,6 +9,7 @@ from rich.table import Table as RichTable
 
 from scaler.cli.output import certs_view
 from scaler.cli.output.console import out, paragraph
+from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown
 from scaler.plan.membership import MembershipTable
@@ -54,6 +55,7 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
     reasons += [(name, f"{name}: skipped: the run stopped earlier") for name in waiting]
     count = len(succeeded) + len(failed) + len(waiting)
     again = "fix the cause, then run the same command again: it finishes what is missing"
+    again += f"; {abandon_hint(outcome.run)}" if outcome and left else ""
     # A journal does not have the hosts that were refused.
     lines = (
         by_host(reasons, f"for each host: scaler runs show {outcome.run}")

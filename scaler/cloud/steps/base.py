@@ -62,6 +62,7 @@ class CloudContext(RunContext):
 
     def finish(self) -> None:
         """Resume zone rebalancing; if that fails, warn and leave it to the next run."""
+        super().finish()
         if not (self.suspended and isinstance(self.cloud, Rebalancing)):
             return
         left = []

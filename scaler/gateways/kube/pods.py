@@ -10,7 +10,7 @@ from scaler.model.pods import Pod
 from scaler.model.workload import Attachment, BatchJob, Budget, PersistentVolume, Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.pods import Owner
@@ -43,7 +43,24 @@ def workload(kube: Kube, nodes: Sequence[Node], names: Iterable[str] | None = No
         volumes, guards = pool.submit(persistent_volumes, kube), pool.submit(budgets, kube)
         found = by_node(kube, nodes, names)
         owners = jobs(kube, (pod for several in found.values() for pod in several))
-        return Workload(nodes, found, volumes.result(), guards.result(), owners)
+        return Workload(nodes, found, volumes.result(), guards.result(), owners, pinned=_pinned(kube, found))
+
+
+def _pinned(kube: Kube, pods: Mapping[str, Sequence[Pod]]) -> frozenset[str]:
+    """Return the UIDs of the controllers whose template sets nodeName; one with pods on two nodes is not read."""
+    nodes: dict[tuple[str, Owner], set[str]] = {}
+    for pod in (pod for several in pods.values() for pod in several):
+        if pod.owner and pod.owner.kind != "DaemonSet" and not (pod.mirror or pod.finished):
+            nodes.setdefault((pod.metadata.namespace, pod.owner), set()).add(pod.spec.node)
+
+    def pinned_uid(key: tuple[str, Owner]) -> str:
+        match controller(kube, *key):
+            case {"spec": {"template": {"spec": {"nodeName": str(name)}}}} if name in nodes[key]:
+                return key[1].uid
+        return ""
+
+    with Threads(_AT_ONCE) as pool:
+        return frozenset(filter(None, pool.map(pinned_uid, [key for key in nodes if len(nodes[key]) == 1])))
 
 
 def jobs(kube: Kube, pods: Iterable[Pod]) -> list[BatchJob]:

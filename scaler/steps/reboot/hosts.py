@@ -201,7 +201,9 @@ def _wait(context: StepContext, host: Host) -> None:
 
     context.say(f"{host.name}: waiting for a new boot ID")
     if why := wait_while(context.clock, not_booted, timeout=Exact(how.boot_timeout), every=1.0):
-        raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console")
+        is_worker = context.plan.change != REPAIR and host.name not in context.cluster.control_plane
+        lost = f"; if it is lost: scaler replace-node {host.name} --dead" if is_worker else ""
+        raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console" + lost)
     if host.name in context.plan.seen and (why := converge(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)):
         why = f"it has booted, and is not Ready after {limit_text(READY_SECONDS)}: {why}{failing_units(context, host)}"
         raise StepError(why, hint=f"see journalctl --boot -u kubelet on {host.name}")

@@ -95,7 +95,7 @@ def test_a_host_that_does_not_boot_stops_neither_snapshots_nor_changes_of_other_
 
 
 def test_a_job_that_would_change_the_host_is_refused_until_the_run_is_given_up(fleet: FakeReboots) -> None:
-    run = killed_before("kubelet_joined", "add-node", "w4")
+    run = killed_before("worker_installed", "add-node", "w4")
     record = job(fleet.plane, "scale", workers=4)
     assert (record.exit_code, record.message) == (5, naming(run, "w4"))
     follow(record.hint)
@@ -191,7 +191,7 @@ def test_no_etcd_member_is_left_behind(tmp_path: Path, monkeypatch: pytest.Monke
 
 
 def test_the_list_names_the_run_that_finished_a_run_and_no_later_one(fleet: FakeReboots) -> None:
-    first = killed_before("kubelet_joined", "add-node", "w4")
+    first = killed_before("worker_installed", "add-node", "w4")
     second = change("scale", "--workers", "4")[1]["run"]
     fleet.plane.machines["w4"].files["/var/lib/scaler/worker.json"] = json.dumps({"claim": {"node": "w4"}})
     assert change("remove-node", "w4", "--to-standby")[0] == 0

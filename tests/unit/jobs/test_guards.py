@@ -59,20 +59,6 @@ def test_an_unknown_number_of_ready_nodes_is_too_few(seen: Health | None) -> Non
     assert job_guards.below_min_ready(Guards(min_ready=1), NodeChange(), seen) == naming("Ready", "unknown")
 
 
-def runs(*owners: str) -> list[Any]:
-    return [SimpleNamespace(name=f"run{n}", job=owner, change="scale") for n, owner in enumerate(owners)]
-
-
-def test_only_unfinished_runs_of_others_block_a_job() -> None:
-    unfinished = runs("night", "", "morning")
-    assert job_guards.own_runs(unfinished, "night") == ["run0"]
-    assert job_guards.blocking_runs(Guards(), unfinished, "night") == (
-        "unfinished: run1 (scale, by hand), run2 (scale, job morning)"
-    )
-    assert job_guards.blocking_runs(Guards(no_unfinished=False), unfinished, "night") == ""
-    assert job_guards.blocking_runs(Guards(), runs("night"), "night") == ""
-
-
 def status(**etcd: Any) -> dict[str, Any]:
     members = tuple(MemberSnapshot(name=f"m{n}", healthy=n != etcd.get("sick")) for n in range(3))
     seen = Status(

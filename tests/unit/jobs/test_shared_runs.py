@@ -53,14 +53,14 @@ def test_a_job_resumes_its_run_of_another_machine_and_commits_if_requested(
 
 
 def test_the_unfinished_run_of_another_machine_blocks_other_jobs(machines: Controllers, killed: str) -> None:
-    record = run_job(machines, "down", {"action": SCALE})
+    record = run_job(machines, "down", {"action": {"do": "remove-node", "hosts": ["n1"]}})
     assert (record.exit_code, record.message) == (5, naming(killed))
 
 
 @pytest.mark.parametrize(
     "job",
     [
-        {"action": {"do": "status"}},
+        {"action": {"do": "certs", "renew": True}},
         {"action": {"do": "remove-node", "hosts": ["n1", "n2"]}},
         {"action": {"do": "add-node", "hosts": ["n1"]}},
         {"action": SCALE, "guards": {"max_change": 1}},
