@@ -629,6 +629,7 @@ class Bundle:
     def put(self, changed: List[Dict[str, Any]]) -> None:
         """Rename all staged files into place and make that last."""
         for file in changed:
+            remove_manifest_link(Path(file["dest"]))
             self.staged.pop(file["dest"]).replace(target_of(file))
         for directory in {target_of(file).parent for file in changed}:
             descriptor = os.open(directory, os.O_RDONLY)
@@ -851,6 +852,14 @@ def unpacked(member: Member) -> Iterator[bytes]:
         for at in range(0, member.size, PACKED_BLOCK):
             yield inflater.decompress(source.read(min(PACKED_BLOCK, member.size - at)))
         yield inflater.flush()
+
+
+def remove_manifest_link(unit: Path) -> None:
+    """Delete the hard link that a unit of an earlier release makes to itself: the new unit would leave it behind."""
+    link = Path("/etc/kubernetes/manifests", unit.stem + ".manifest")
+    with contextlib.suppress(OSError):
+        if unit.suffix == ".service" and link.samefile(unit):
+            link.unlink()
 
 
 def put_back(files: Dict[str, Optional[str]], kept: Path, directories: List[str]) -> None:

@@ -91,11 +91,8 @@ def test_only_root_reads_the_files_that_kube_bench_checks() -> None:
 
 
 @pytest.mark.parametrize("component", CONTROL_PLANE)
-def test_kube_bench_finds_the_unit_unless_the_kubelet_reads_that_directory(component: str) -> None:
-    link = f"/bin/ln -f {UNITS}/{component}.service /etc/kubernetes/manifests/{component}.manifest\n"
-    file = f"{component}/{component}.service"
-    assert link in rendered(file, "1.37")
-    assert "manifests" not in rendered(file, "1.37", kubelet_config={"staticPodPath": "/etc/kubernetes/manifests"})
+def test_no_unit_touches_the_directory_of_static_pods(component: str) -> None:
+    assert "/etc/kubernetes/manifests" not in rendered(f"{component}/{component}.service", "1.37")
 
 
 @pytest.mark.parametrize("minor", MINORS)

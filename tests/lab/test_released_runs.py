@@ -12,10 +12,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler import assets
 from scaler.gateways.local.process import run
 from scaler.lab import lab
 from tests.lab.conftest import Cluster, create_hosts
 from tests.lab.masters import members, read_until, voters
+from tests.lab.test_bundle import play, recap
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -24,6 +26,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "released"
 RELEASES = ("6564a39", "4fe46c8")
+MANIFESTS = "/etc/kubernetes/manifests"
 
 
 @pytest.fixture(scope="module", params=RELEASES)
@@ -75,6 +78,10 @@ def unfinished(cluster: Cluster) -> list[str]:
     return [each["run"] for each in json.loads(output.out)["data"]["runs"]]
 
 
+def manifests(cluster: Cluster, host: str) -> list[str]:
+    return cluster.hosts[host].exec(["ls", MANIFESTS], check=False).out.split()
+
+
 def test_a_learner_of_the_release_is_rolled_back(cluster: Cluster, release: Path) -> None:
     name = kill_after("learner_started", cluster, release, "add-master", "m2", "--allow-even")
     assert (len(members(cluster)), voters(cluster)) == (2, {"m1"})
@@ -106,3 +113,21 @@ def test_a_master_joins_hosts_of_the_release_and_restarts_no_etcd_and_no_node(cl
     code, envelope = cluster.change("add-master", "m3")
     assert code == 0, envelope
     assert processes() == before
+    assert manifests(cluster, "m3") == []
+
+
+@pytest.mark.parametrize(("host", "way"), [("m1", "manual"), ("m2", "playbook")])
+def test_hard_links_to_units_are_deleted_and_a_real_manifest_stays(
+    cluster: Cluster, release: Path, host: str, way: str
+) -> None:
+    if not release.name.startswith("4fe46c8"):
+        pytest.skip("this release made no links")
+    assert len(manifests(cluster, host)) == 3
+    real = "kube-scheduler.manifest"
+    cluster.hosts[host].exec(["sh", "-c", 'rm "$0"; echo "kind: Pod" > "$0"', f"{MANIFESTS}/{real}"])
+    if way == "manual":
+        page = (Path(__file__).parents[2] / "docs/reference/cis.md").read_text()
+        cluster.hosts[host].exec(["sh", "-ec", page.partition("```sh")[2].partition("```")[0]])
+    output = play(cluster, assets.PLAYBOOKS / "master_install.yml", "--limit", host, "--diff")
+    assert (recap(output, host)["failed"], "/bin/ln" in output) == (0, way == "playbook"), output
+    assert manifests(cluster, host) == [real]
