@@ -26,23 +26,6 @@ COINED = re.compile(
 )
 # Public names, and what a cloud itself writes.
 PUBLIC = re.compile(r"`[^`]*`|etcd's voters|/verify/secret/told|out of stock\|sold out")
-TITLES = {
-    "etcd_steady": "Wait for etcd to be stable",
-    "master_staged": "Install files and certificates (no services started)",
-    "balancers_updated": "Update load balancer backends",
-    "nodes_cordoned": "Cordon nodes",
-    "nodes_opened": "Uncordon nodes",
-    "nodes_drained": "Drain nodes",
-    "hosts_wiped": "Reset hosts",
-    "join_verified": "Run smoke tests",
-    "vip_let_go": "Release the VIP",
-    "sets_equal": "Verify control-plane membership",
-    "etcd_lists_rolled": "Restart API servers with new --etcd-servers",
-    "rest_left": "Defer remaining steps until the API is reachable",
-    "network_left": "Remove nodes from the CNI",
-    "pool_sized": "Resize the node pool",
-    "pool_instances_removed": "Terminate instances",
-}
 
 
 def sentences(path: Path) -> Iterator[tuple[int, str]]:
@@ -103,6 +86,7 @@ def test_no_coined_word_is_in_the_name_of_a_test() -> None:
     assert [f"{path.relative_to(ROOT)}::{name}" for path, name in names if COINED.search(name.replace("_", " "))] == []
 
 
-@pytest.mark.parametrize("name", TITLES)
-def test_a_step_has_the_title_that_operators_expect(name: str) -> None:
-    assert steps.find(name).title == TITLES[name]
+@pytest.mark.parametrize("name", steps.MODULES)
+def test_the_manual_has_the_title_that_a_step_prints(name: str) -> None:
+    section = (ROOT / "docs/reference/steps.md").read_text("utf-8").partition(f"## `{name}`")[2]
+    assert section.split("**")[1].replace("`", "") == f"{steps.find(name).title}."

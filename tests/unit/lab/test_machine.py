@@ -67,9 +67,10 @@ def test_a_truncated_key_is_created_again(tmp_path: Path) -> None:
     assert path.read_text().startswith("-----BEGIN OPENSSH PRIVATE KEY-----")
 
 
-def test_the_base_is_named_by_its_recipe(tmp_path: Path) -> None:
-    assert base_path(tmp_path, "bookworm").parent == tmp_path / "lab"
-    assert base_path(tmp_path, "bookworm") == base_path(tmp_path, "bookworm")
+def test_another_release_or_package_gets_another_base_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    paths = {base_path(tmp_path, "bookworm"), base_path(tmp_path, "trixie")}
+    monkeypatch.setattr("scaler.lab.base._PACKAGES", "systemd")
+    assert len({*paths, base_path(tmp_path, "bookworm")}) == 3
 
 
 def test_a_failed_program_is_the_labs_failure_with_what_to_do() -> None:
