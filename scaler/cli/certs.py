@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from functools import partial
 from typing import Annotated
 
@@ -74,6 +75,10 @@ def renew(
     ca: Annotated[
         bool, typer.Option("--ca", help="Also sign CAs again, with the same key, that end within a year.")
     ] = False,
+    allow_runtime_restart: Annotated[
+        bool,
+        typer.Option("--allow-runtime-restart", help="Continue if a container runtime restarts too; pods can stop."),
+    ] = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     verbose: Verbose = False,
@@ -81,8 +86,9 @@ def renew(
 ) -> None:
     """Renew certificates, also when they have expired.
 
-    Each keeps its key, subject, names and usages, and lasts a year. Masters restart one at a time, out of the load
-    balancer, and workers in batches; pods keep running. A worker that is off is named, and blocks nothing.
+    Each keeps its key, subject, names and usages. It lasts a year, or keeps its end if that is later, and never
+    outlasts its CA. Masters restart one at a time, out of the load balancer, and workers in batches; pods keep running.
+    A worker that is off is named, and blocks nothing.
 
     If certificates have expired and the API does not answer, this command recovers the cluster over SSH.
 
@@ -100,12 +106,17 @@ def renew(
             raise InputError(f"--within {within}: has no unit", hint=f"for days, write {within}d")
         if seconds > timedelta(days=_LONGEST_DAYS).total_seconds():
             raise InputError(f"--within {within}: more than {_LONGEST_DAYS}d", hint="to renew all, use --all")
-        options = use_case.RenewalOptions(timedelta(seconds=seconds), everything, ca)
+        words = [*(hosts or ()), *(["--all"] if everything else ["--within", within]), *["--ca"] * ca]
+        command = f"scaler certs renew {shlex.join(words)}"
 
         def change() -> None:
             with on_hosts(
                 report, read_inventory(report, cluster), " ".join(["certs renew", *(hosts or ())])
             ) as session:
+                allowed = session.cluster.hosts() if allow_runtime_restart else ()
+                options = use_case.RenewalOptions(
+                    timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command
+                )
                 wanted = use_case.prepare(session, hosts or (), options, progress=report.say)
                 run = perform(report, session, wanted)
                 left = None if plan else use_case.error(wanted, options, session.cluster, session.clock.now())

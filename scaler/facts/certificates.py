@@ -56,11 +56,15 @@ class _Served(Value):
 
 
 class HostService(Value):
-    """A component; one in a static pod has no ``unit``, and one that does not run has not ``started``."""
+    """A component; one in a static pod has no ``unit``, and one that does not run has not ``started``.
+
+    ``runtimes`` are the units of container runtimes that systemd restarts with the component.
+    """
 
     unit: str
     started: float
     served: tuple[_Served, ...] = ()
+    runtimes: tuple[str, ...] = ()
 
 
 class FoundCertificate(NamedTuple):

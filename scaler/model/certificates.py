@@ -58,6 +58,7 @@ class DueCertificate(Value):
     kind: Literal["ca", "leaf", "loopback"]
     fingerprint: str
     ends: datetime
+    new_ends: datetime | None = Field(default=None, exclude_if=lambda value: not value)
     reason: str = ""
 
 
@@ -65,12 +66,14 @@ class Renewal(Value):
     """The certificates that a plan renews, and the services that it restarts, by host.
 
     ``left`` are the certificates that it cannot renew, ``away`` the hosts that it could not read, with the reason.
+    ``runtime_restarts`` are the hosts whose container runtime restarts too.
     """
 
     due: tuple[DueCertificate, ...] = ()
     restarts: dict[str, tuple[str, ...]] = Field(default={})
     left: tuple[DueCertificate, ...] = ()
     away: dict[str, str] = Field(default={})
+    runtime_restarts: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
     @cached_property
     def fingerprints(self) -> dict[str, set[str]]:

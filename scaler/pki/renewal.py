@@ -70,12 +70,20 @@ class Signer:
 
     def renew(self, leaf: x509.Certificate) -> x509.Certificate:
         """Return what replaces ``leaf``: a copy that was renewed recently, or else a new certificate."""
+        return self._recent_copy(leaf) or self._sign(leaf, LEAF_LIFE)
+
+    def planned_end(self, leaf: x509.Certificate) -> datetime:
+        """Return the end of the certificate that ``renew`` would return, without signing it."""
+        copy = self._recent_copy(leaf)
+        return copy.not_valid_after_utc if copy else self.end(leaf).replace(microsecond=0)
+
+    def _recent_copy(self, leaf: x509.Certificate) -> x509.Certificate | None:
         recent = min(self.end(leaf), self._now + LEAF_LIFE / 2)
         for other in sorted(self._leaves - self.due, key=_age, reverse=True):
             later = _age(other) > _age(leaf) and other.not_valid_after_utc >= recent
             if later and _leaf_identity(other) == _leaf_identity(leaf) and self.issuer(other) == self.issuer(leaf):
                 return other
-        return self._sign(leaf, LEAF_LIFE)
+        return None
 
     def end(self, certificate: x509.Certificate, life: timedelta = LEAF_LIFE) -> datetime:
         """Return the end of a renewed certificate: after ``life`` or with the old one, at the latest with its CA."""

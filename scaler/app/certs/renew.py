@@ -13,6 +13,7 @@ from scaler.engine.journal import state_dir
 from scaler.errors import GuardError, InputError, PartialError, PreflightError, UnreachableError
 from scaler.facts.certificates import needs_restart
 from scaler.facts.scripts.certificates import SERVICES
+from scaler.facts.scripts.common import CONTROL_PLANE
 from scaler.gateways.clock import wait_while
 from scaler.install.certificates import etcd_and_masters, signer_for, survey
 from scaler.model.certificates import HERE, DueCertificate, Renewal
@@ -42,13 +43,16 @@ _RENEW_CA = "scaler certs renew --ca"
 class RenewalOptions(NamedTuple):
     """What is renewed: what ends ``within`` this time, or ``everything``; CAs only with ``ca``.
 
-    ``planned`` are the fingerprints that an earlier run was to renew.
+    ``planned`` are the fingerprints that an earlier run was to renew. ``runtime_restarts`` are the hosts whose
+    container runtime may restart. ``command`` is the command that has these options, for hints.
     """
 
     within: timedelta
     everything: bool = False
     ca: bool = False
     planned: Collection[str] = ()
+    runtime_restarts: Collection[str] = ()
+    command: str = "scaler certs renew"
 
 
 def prepare(
@@ -64,8 +68,10 @@ def replan(session: Session, intended: Plan, *, progress: Callable[[str], None])
     """Return the plan for the certificates of ``intended`` that are still in place, and for what it has left to do."""
     names = {host.name for host in intended.hosts}
     hosts = [host for host in choose_hosts(session.cluster, ()) if host.name in names]
-    planned = {each.fingerprint for each in (intended.renewal or Renewal()).due}
-    return _plan(session, hosts, RenewalOptions(timedelta(), planned=planned), progress, named=True)
+    renewal = intended.renewal or Renewal()
+    planned = {each.fingerprint for each in renewal.due}
+    options = RenewalOptions(timedelta(), planned=planned, runtime_restarts=renewal.runtime_restarts)
+    return _plan(session, hosts, options, progress, named=True)
 
 
 def error(plan: Plan, options: RenewalOptions, cluster: Cluster, now: datetime) -> ScalerError | None:
@@ -94,15 +100,17 @@ def _plan(
     restarts = {name: units for name in chosen if (units := selection.restarts(name))}
     changed = {*restarts, *(each.entry.host for each in selection.due)}
     changed |= {name for name in chosen if read.found[name].unfinished}
+    planned = [host for host in hosts if host.name in changed]
+    runtimes = _check_runtimes(selection, planned, options)
     renewal = Renewal(
-        due=tuple(map(_as_due, selection.due)),
+        due=tuple(_as_due(each, new_ends=selection.new_end(each)) for each in selection.due),
         restarts={host.name: restarts[host.name] for host in hosts if host.name in restarts},
         left=tuple(selection.left.values()),
         away={host.name: away[host.name] for host in hosts if host.name in away},
+        runtime_restarts=tuple(runtimes),
     )
-    planned = [host for host in hosts if host.name in changed]
     broken, without_api = _diagnose(session, selection, changed) if changed or selection.left else ([], False)
-    warnings = [*_left_warnings(renewal), *_outage_warnings(cluster, renewal, broken)]
+    warnings = [*_left_warnings(renewal), *_outage_warnings(cluster, renewal, broken), *runtimes.values()]
     return renew_certificates.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
@@ -151,6 +159,12 @@ class _Selection:
         found = self.read.found[host]
         names = found.stale | self._restarts.get(host, set())
         return tuple(name for name in SERVICES if name in names and found.services[name].unit)
+
+    def new_end(self, each: FoundCertificate) -> datetime | None:
+        """Return the end of a due certificate's successor; the API server decides that of its loopback certificate."""
+        if each.entry.kind == "ca":
+            return self._signer.renew_ca(each.parsed).not_valid_after_utc
+        return self._signer.planned_end(each.parsed) if each.entry.kind == "leaf" else None
 
     def expired(self) -> set[str]:
         """Return the hosts that have or serve an expired certificate; an old CA in a bundle does no harm."""
@@ -210,8 +224,31 @@ class _Selection:
         self._restarts.setdefault(entry.host, set()).update(restarted)
 
 
-def _as_due(each: FoundCertificate, reason: str = "") -> DueCertificate:
-    return DueCertificate(**each.entry.model_dump(include=set(DueCertificate.model_fields)), reason=reason)
+def _as_due(each: FoundCertificate, reason: str = "", new_ends: datetime | None = None) -> DueCertificate:
+    fields = each.entry.model_dump(include=set(DueCertificate.model_fields))
+    return DueCertificate(**fields, reason=reason, new_ends=new_ends)
+
+
+def _check_runtimes(selection: _Selection, hosts: Iterable[Host], options: RenewalOptions) -> dict[str, str]:
+    """Return a warning for each host whose container runtime restarts; raises GuardError if that is not allowed."""
+    warnings = {}
+    for host in hosts:
+        restarts = selection.restarts(host.name)
+        # The run also restarts a component of the control plane that is down.
+        causes = [
+            f"{' and '.join(service.runtimes)} with {service.unit}"
+            for name, service in selection.read.found[host.name].services.items()
+            if service.runtimes and (name in restarts or (name in CONTROL_PLANE and not service.started))
+        ]
+        if causes:
+            warnings[host.name] = f"{host.name}: systemd restarts {', '.join(causes)}, which can stop all pods there"
+    if refused := [(name, why) for name, why in warnings.items() if name not in options.runtime_restarts]:
+        raise GuardError(
+            by_host(refused),
+            hint="nothing was changed; change the runtime's dependency to Wants=, or drain each node before you "
+            f"renew it by name; to accept the restart: {options.command} --allow-runtime-restart",
+        )
+    return warnings
 
 
 def _diagnose(session: Session, selection: _Selection, changed: Collection[str]) -> tuple[list[str], bool]:

@@ -72,7 +72,7 @@ def _note(each: ClusterCertificate, *, served: bool) -> str:
 def show_plan(plan: Plan, renewal: Renewal, steps: Iterable[str] | None) -> None:
     """Print what a renewal does; with ``steps``, these in place of the phases, and each certificate."""
     console, verbose = out(), steps is not None
-    named = {*renewal.away, *(each.host for each in renewal.left)}
+    named = {*renewal.away, *renewal.runtime_restarts, *(each.host for each in renewal.left)}
     warnings = shown(by_named_host((f"warning: {each}" for each in plan.warnings), named), verbose=verbose)
     if plan.empty:
         console.print("no certificate is renewed" if named else "no certificate is due: nothing to do")
@@ -92,8 +92,9 @@ def _certificates(renewal: Renewal, *, verbose: bool) -> Iterator[str]:
     hosts = dict[tuple[str, str], list[str]]()
     for each in sorted(renewal.due, key=lambda each: (each.ends.date(), each.host != HERE)):
         what = {"loopback": "the API server's loopback certificate", "ca": f"the CA in {each.what}"}
-        hosts.setdefault((f"{each.ends:%Y-%m-%d}", what.get(each.kind, each.what)), []).append(each.host)
-    yield f"Certificates ({len(renewal.due)}), with their present end:" if hosts else "Certificates: all are in place"
+        ends = f"{each.ends:%Y-%m-%d}  {each.new_ends.date() if each.new_ends else '-'}"
+        hosts.setdefault((ends, what.get(each.kind, each.what)), []).append(each.host)
+    yield f"Certificates ({len(renewal.due)}), present and new end:" if hosts else "Certificates: all are in place"
     rows = [(f"  {ends}", shown(host_list(names), verbose=verbose), what) for (ends, what), names in hosts.items()]
     yield from lines(rows if verbose else rows[:_ROWS])
     if rows[_ROWS:] and not verbose:

@@ -44,6 +44,10 @@ SIGNING_KEY = re.compile(r"--cluster-signing[\w-]*-key-file[=\s]\s*[\"']?(/[^\s\
 # A script, its environment file, a configuration, a kubeconfig, a certificate.
 DEPTH = 5
 CLOCK_BOOTTIME = 7
+# The usual unit of each container runtime, by the name of its process.
+RUNTIMES = {"containerd": "containerd.service", "crio": "crio.service", "dockerd": "docker.service"}
+# systemd passes a restart on to the units in these properties.
+DEPENDENTS = "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
 
 
 def text_of(path: str) -> str:
@@ -126,6 +130,17 @@ def unit_state(unit: str) -> Tuple[bool, Optional[Process]]:
     return bool(wanted), Process(pid.group(1)) if pid else None
 
 
+def restarted_with(unit: str) -> Iterator[str]:
+    """Yield the running units that systemd restarts with ``unit``, also through other units."""
+    units = [unit]
+    for each in units:
+        lines = output("systemctl", "show", "--property=ActiveState," + DEPENDENTS, "--", each, required=True)
+        properties = dict(re.findall(r"(?m)^(\w+)=(.*)$", lines))
+        if properties.pop("ActiveState", "") not in ("inactive", "failed") and each != unit:
+            yield each
+        units += sorted(set(" ".join(properties.values()).split()).difference(units))
+
+
 def start_time(process: Process) -> float:
     ticks = process.read("stat").rpartition(")")[2].split()[19:20]
     return time.time() - time.clock_gettime(CLOCK_BOOTTIME) + int(ticks[0]) / os.sysconf("SC_CLK_TCK") if ticks else 0
@@ -200,6 +215,7 @@ def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> 
 def read(others: List[str], etcd_client: List[str]) -> Json:
     """Read the services with their certificates; ``etcd_client`` is a certificate and its key for a handshake."""
     found, paths, keys = {}, {}, []
+    runtimes = {*RUNTIMES.values(), *(each.unit() for each in processes(RUNTIMES) if each.on_host())}
     for name, unit, process, installed in services():
         argv = process.argv if process else []
         variables = process.environment().items() if process else ()
@@ -215,6 +231,7 @@ def read(others: List[str], etcd_client: List[str]) -> Json:
         found[name] = {
             "unit": unit,
             "started": start_time(process) if process else 0,
+            "runtimes": sorted(runtimes.intersection(restarted_with(unit))) if unit else [],
             "served": list(served(name, process, etcd_client)) if process and name in SERVERS else [],
         }
     return dict(read_files(paths, others, RECORDS), services=found, signing_keys=keys)

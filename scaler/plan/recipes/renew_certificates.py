@@ -39,7 +39,10 @@ def plan(
     # etcdctl needs valid certificates.
     snapshot = not broken and any(each.host in members and each.kind != "loopback" for each in renewal.due)
     # One worker goes first: an error then stops the run before it reaches many.
-    batches = [workers[:1], *(workers[at : at + BATCH] for at in range(1, len(workers), BATCH))]
+    alone = {*workers[:1], *renewal.runtime_restarts}
+    others = [name for name in workers if name not in alone]
+    batches = [[name] for name in workers if name in alone]
+    batches += [others[at : at + BATCH] for at in range(0, len(others), BATCH)]
     steps = (
         *together(first, *only_if(here, "local_certs_renewed")),
         *together(broken, "control_plane_recovered"),
@@ -58,6 +61,6 @@ def plan(
         on_failure="stop",
         without_api=without_api and bool(steps),
         warnings=tuple(warnings),
-        untouched="keys, and the pods that run",
+        untouched="keys" if renewal.runtime_restarts else "keys, and the pods that run",
         renewal=renewal,
     )

@@ -54,10 +54,9 @@ class RenewWorkers:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Replace the certificates, and restart the kubelet and kube-proxy if theirs are new; pods keep running."
-        ]
+        del settings
+        pods = "" if plan.renewal and plan.renewal.runtime_restarts else "; pods keep running"
+        return [f"Replace the certificates, and restart the kubelet and kube-proxy if theirs are new{pods}."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Replace the certificates, and restart what uses previous ones."""
