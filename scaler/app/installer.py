@@ -182,7 +182,11 @@ class Tracker:
         # A host that is repaired does not join.
         members = {host.name for host in getattr(self._cluster, self._plan.makes, ())}
         own = (each for each in self._plan_changes(self._plan, steps) if not (each.joins and each.host.name in members))
-        return list((self._earlier | {each.host.name: each for each in own}).values())
+        changes = dict(self._earlier)
+        for each in own:
+            earlier = changes.get(each.host.name, each)
+            changes[each.host.name] = each._replace(new_kubelet=each.new_kubelet or earlier.new_kubelet)
+        return list(changes.values())
 
     def _earlier_changes(self) -> dict[str, HostChange]:
         """Return what the runs before changed for the hosts of this command, if the inventory may lack it.
@@ -231,9 +235,8 @@ class Tracker:
         joins, user = not plan.removes(host), host.connection.user
         member = self._session.installer.masters.member_name(host) if joins and "etcd" in roles else ""
         other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
-        return HostChange(
-            host, joins, roles, dead=host.name in plan.dead, member=member, user=user if other_user else ""
-        )
+        new_kubelet = any(spec.step == "kubelet_joined" and host.name in spec.hosts for spec in plan.steps)
+        return HostChange(host, joins, roles, host.name in plan.dead, member, user if other_user else "", new_kubelet)
 
 
 def roles_of(cluster: Cluster, group: str) -> tuple[str, ...]:

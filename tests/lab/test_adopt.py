@@ -115,6 +115,7 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     assert cluster.does("remove-node", "n2", "n4", "--max-unavailable", "2", "--yes")["removed"] == ["n2", "n4"]
     if cluster.layout is LabLayout.kubeasz:
         assert in_kubeasz(cluster) == {"etcd": ["m1"], "kube_master": ["m1"], "kube_node": ["n1", "n3"]}
+        assert "n2" not in cluster.shell("m1", "cat /etc/hosts").split()
     end = cluster.files()
     assert changed(before["n4"], end["n4"]) == {}
     assert cluster.hosts["n2"].exec(["pgrep", "kubelet|pause"], check=False).out == ""

@@ -11,6 +11,7 @@ from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import dns, kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
+from scaler.install.reference import binaries
 from scaler.model import logins, versions
 from scaler.model.summaries import host_list
 from scaler.plan.recipes import add_node
@@ -137,7 +138,7 @@ def prepare(
     progress(f"reading cluster {cluster.name}")
     state = kube.inspect(session.kube)
     check_version_skew(cluster, state)
-    examined = examine(session, hosts, state, progress)
+    examined = examine(session, hosts, state, progress, keep_going=keep_going)
     candidates = [host for host in hosts if examined.host_states[host.name] is not NodeState.PRESENT]
     findings, refused = examined.findings, refusals(examined.findings)
     if refused and (not keep_going or set(refused) >= {host.name for host in candidates}):
@@ -177,10 +178,12 @@ def examine(
     progress: Callable[[str], None] = lambda _: None,
     *,
     booted: bool = False,
+    keep_going: bool = True,
 ) -> Examination:
     """Verify the binaries, read the network, and probe the hosts that are not workers yet, all in parallel.
 
-    Hosts that are off are not probed, unless they should have ``booted`` by now.
+    Hosts that are off are not probed, unless they should have ``booted`` by now. Without ``keep_going``, one host
+    that fails preflight ends the change.
     """
     cluster, workers = session.cluster, session.installer.workers
     states = {host.name: add_node.node_state(host, cluster, state) for host in hosts}
@@ -191,6 +194,9 @@ def examine(
     if joining:
         must_be_possible(cluster, "add-node")
     model = workers.usable_model()
+    denied = binaries.refused_logins(session.ssh, joining, model.programs) if model else []
+    if denied and (not keep_going or len(denied) == len(candidates)):
+        return Examination(states, tuple(denied))
     with Threads(2) as pool:
         build = pool.submit(workers.prepare_build, session, state, candidates, progress, joining=bool(joining))
         network = pool.submit(networks.inspect, session, state, without=[host.name for host in candidates])

@@ -21,6 +21,7 @@ class HostChange(NamedTuple):
     """A host that joins or leaves ``roles``, which are groups of scaler's inventory.
 
     ``member`` is the name of its etcd member. ``user`` is its user for SSH, if the other hosts have another one.
+    With ``new_kubelet``, scaler has installed its kubelet.
     """
 
     host: Host
@@ -29,6 +30,7 @@ class HostChange(NamedTuple):
     dead: bool = False
     member: str = ""
     user: str = ""
+    new_kubelet: bool = False
 
 
 class ClusterTool:

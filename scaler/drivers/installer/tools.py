@@ -6,13 +6,17 @@ import shlex
 from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 from scaler.drivers.installer.base import ClusterTool, changed_hosts, host_names
+from scaler.errors import InputError
+from scaler.gateways.kube import kubeconfig
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.drivers.installer.base import HostChange, Variables
+    from scaler.model.inventory import Host
 
 
 class Kubeasz(ClusterTool):
@@ -58,19 +62,29 @@ class Kubeasz(ClusterTool):
     def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
         """Yield how to repair its kubeconfig, and that it turns certificate renewal off."""
         if left := changed_hosts(changes, "masters", joins=False):
-            path = path or Path(self.usual_path)
-            base = path.parents[2] if path.parent.parent.name == "clusters" else Path("/etc/kubeasz")
-            command = ["ansible-playbook", "-i", str(path), f"{base}/roles/deploy/deploy.yml", "-t", "create_kctl_cfg"]
-            yield (
-                f"kubeasz's kubeconfig {path.parent}/kubectl.kubeconfig names the first master. If that was "
-                f"{' or '.join(host.address for host in left)}, generate it again from the corrected inventory: "
-                + shlex.join([*command, "-e", f"@{path.parent}/config.yml"])
-            )
-        if joined := changed_hosts(changes, "masters", "workers", joins=True):
+            yield from _kubeconfig_notes(left, path or Path(self.usual_path))
+        if joined := [each.host for each in changes if each.joins and each.new_kubelet]:
             yield (
                 f"kubeasz's node restart step removes rotateCertificates on {host_names(joined)}, and the kubelet's "
                 "client certificate is then no longer renewed. After that step, check: scaler lint"
             )
+
+
+def _kubeconfig_notes(masters: Sequence[Host], inventory: Path) -> Iterator[str]:
+    """Yield how to generate kubeasz's kubeconfig again, unless its server is none of the leaving ``masters``."""
+    path = inventory.with_name("kubectl.kubeconfig")
+    try:
+        server = urlsplit(kubeconfig.read(path).server).hostname
+    except (InputError, ValueError):
+        why = f"names the first master. If that was {' or '.join(host.address for host in masters)},"
+    else:
+        if not any(server in host.aliases for host in masters):
+            return
+        why = f"names {server}. After the removal,"
+    base = inventory.parents[2] if inventory.parent.parent.name == "clusters" else Path("/etc/kubeasz")
+    command = ["ansible-playbook", "-i", str(inventory), f"{base}/roles/deploy/deploy.yml", "-t", "create_kctl_cfg"]
+    command += ["-e", f"@{inventory.parent}/config.yml"]
+    yield f"kubeasz's kubeconfig {path} {why} generate it again from the corrected inventory: {shlex.join(command)}"
 
 
 class Kubespray(ClusterTool):

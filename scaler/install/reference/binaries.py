@@ -12,8 +12,9 @@ from scaler.errors import IntegrityError, PreflightError, ScalerError
 from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import sha256, write_atomically
 from scaler.gateways.local.places import cache_dir
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.model.names import ARCHITECTURES
+from scaler.preflight import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -62,6 +63,17 @@ def architecture_errors(
         # Preflight reports a host that does not answer.
         if not isinstance(machine, ScalerError) and (found := ARCHITECTURES.get(machine, machine)) != wanted
     }
+
+
+def refused_logins(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program]) -> list[Finding]:
+    """Try to log in on new ``hosts`` if ``programs`` have to be copied: preflight would only report after that."""
+    if all((directory() / program.sha256).exists() for program in programs.values()):
+        return []
+    return [
+        Finding(check=error.kind, host=name, message=error.message, remedy=error.hint)
+        for name, error in on_each(hosts, lambda host: ssh.run(host, ["true"])).items()
+        if isinstance(error, HostKeyError | LoginError | SudoError)
+    ]
 
 
 def fetch_programs(

@@ -33,6 +33,7 @@ from scaler.pki.alike import identity
 from scaler.plan.plan import FromMaster, NodeEntries
 from scaler.plan.recipes.add_master import MasterBuild
 from scaler.plan.recipes.add_node import NodeBuild
+from scaler.preflight import as_text
 from scaler.preflight.parity import planned
 
 if TYPE_CHECKING:
@@ -111,6 +112,8 @@ class ReferenceMasters(MasterInstaller):
         reference = self._prepared = _read_reference(session, source, addition)
         parts = reference.parts
         programs = {path: Program(sha256=digest) for part in parts for path, digest in part.found.programs.items()}
+        if refused := binaries.refused_logins(session.ssh, hosts, programs):
+            raise PreflightError(as_text(refused), hint="nothing was changed")
         binaries.fetch_programs(session.ssh, [source], programs, progress)
         if errors := binaries.architecture_errors(session.ssh, hosts, programs, source.name):
             lines = (f"{name}: refused: system: {e.message} → {e.hint}" for name, e in errors.items())

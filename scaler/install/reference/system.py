@@ -21,12 +21,13 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
 
 _PLACES = ("/etc", "/usr/local/bin", "/usr/local/sbin", "/root/.bashrc", "/root/.kube/config")
-# Every host has its own: identity, accounts, disks, network, and what programs and DaemonSets generate.
+# Every host has its own: identity, accounts, disks, network, logs, and what programs and DaemonSets generate.
 _OF_EACH_HOST = re.compile(
     r"/etc/(hostname|hosts|hostid|machine-(id|info)|fstab|crypttab|mtab|adjtime|resolv\.conf|ld\.so\.cache|\.[^/]*"
     r"|(passwd|group|g?shadow|sub[ug]id)-?|ssh/ssh_host_.*|iscsi/initiatorname.*|udev/hwdb\.bin)$"
     r"|/etc/(network|netplan|NetworkManager/system-connections|sysconfig/network-scripts|systemd/network|lvm|nvme"
     r"|alternatives|ssl/certs|pki/ca-trust/extracted|cni|calico|kubeasz)/"
+    r"|.*\.(pid|log([.-]\d+)*(\.(gz|xz|bz2|zst))?)$"
 )
 _SHOWN = 20
 

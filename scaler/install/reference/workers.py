@@ -40,6 +40,7 @@ from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, requ
 from scaler.plan import pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes.add_node import NodeBuild
+from scaler.preflight import as_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -101,8 +102,10 @@ class ModelWorkers(WorkerInstaller):
 
     def fetch_programs(self, session: PlanningSession, hosts: Sequence[Host], progress: Progress) -> None:
         """Copy the model's programs from a worker."""
-        del hosts
         model = self.usable_model()
+        refused = binaries.refused_logins(session.ssh, hosts, model.programs)
+        if refused and len(refused) == len(hosts):
+            raise PreflightError(as_text(refused), hint="nothing was changed")
         binaries.fetch_programs(session.ssh, source_hosts(session.cluster, model), model.programs, progress)
 
     def prepare_build(
@@ -417,7 +420,8 @@ def _lacks_names(session: PlanningSession, master: Host, hosts: Sequence[Host], 
         addresses = sorted({line.split()[0] for line in output.splitlines()})
         if host.address in addresses:
             continue
-        if addresses or nodes.isdisjoint(session.ssh.run(master, ["cat", "/etc/hosts"]).out.split()):
+        text = session.ssh.run(master, ["cat", "/etc/hosts"]).out
+        if addresses or (nodes.isdisjoint(text.split()) and not entry_lines.has_generated_lines(text)):
             raise PreflightError(
                 f"the API server on {master.name} finds kubelets by name, and {host.name} "
                 f"{f'is {addresses[0]}' if addresses else 'is unknown'} there: kubectl logs and exec would fail",

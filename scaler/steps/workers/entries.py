@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from functools import reduce
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import host_files
+from scaler.gateways.ssh import host_files, on_each
 from scaler.model import entry_lines
 from scaler.model.entry_lines import node_line
 from scaler.model.worker_model import NodeValues, fill_placeholders
@@ -55,6 +56,15 @@ def _write_names(context: StepContext, host: Host, blocks: Mapping[str, str]) ->
         new = entry_lines.with_block(new, node, block)
     if new != old:
         host_files.replace(context.ssh, host, host_files.FileChange(_HOSTS, old, new), then="true")
+
+
+def _remove_installer_lines(context: StepContext, master: Host, nodes: Sequence[str]) -> list[str]:
+    """Delete the installer's lines for ``nodes``; return the nodes that other lines still name."""
+    old = host_files.read(context.ssh, master, _HOSTS)
+    new = reduce(entry_lines.without_installer_line, nodes, old)
+    if new != old:
+        host_files.replace(context.ssh, master, host_files.FileChange(_HOSTS, old, new), then="true")
+    return sorted(entry_lines.names_in(new).intersection(nodes))
 
 
 def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -> None:
@@ -133,14 +143,24 @@ class RemoveEntries(Irreversible):
         del settings
         entries = plan.entries or NodeEntries()
         lines = [f"Delete scaler's lines for it from /etc/hosts on {', '.join(('the host', *entries.names_on))}."]
+        if entries.names_on:
+            lines.append("On the masters, delete kubeasz's line for it too. Lines written by hand stay.")
         if entries.routes_on:
             lines.append(f"Delete the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all hosts in parallel; one that fails does not keep the nodes from leaving."""
-        for name, why in _remove_entries(context, hosts).items():
-            context.postpone(name, f"delete the name or route of {', '.join(h.name for h in hosts)} there: {why}")
+        nodes, failures = [host.name for host in hosts], dict(_remove_entries(context, hosts))
+        names_on = set((context.plan.entries or NodeEntries()).names_on) - failures.keys()
+        masters = [host for name, host in context.cluster.hosts().items() if name in names_on]
+        for name, left in on_each(masters, lambda master: _remove_installer_lines(context, master, nodes)).items():
+            if isinstance(left, ScalerError):
+                failures[name] = left.message
+            elif left:
+                context.postpone(_HOSTS, f"delete {', '.join(left)} on {name}: scaler keeps lines written by hand")
+        for name, why in failures.items():
+            context.postpone(name, f"delete the name or route of {', '.join(nodes)} there: {why}")
         return {}
 
 
