@@ -116,18 +116,20 @@ def test_a_master_joins_hosts_of_the_release_and_restarts_no_etcd_and_no_node(cl
     assert manifests(cluster, "m3") == []
 
 
-@pytest.mark.parametrize(("host", "way"), [("m1", "manual"), ("m2", "playbook")])
-def test_hard_links_to_units_are_deleted_and_a_real_manifest_stays(
-    cluster: Cluster, release: Path, host: str, way: str
-) -> None:
+def test_the_manual_and_the_playbook_delete_hard_links_and_no_real_manifest(cluster: Cluster, release: Path) -> None:
+    def shell(line: str) -> None:
+        cluster.hosts["m1"].exec(["sh", "-ec", f"cd /etc/systemd/system; {line}"])
+
     if not release.name.startswith("4fe46c8"):
         pytest.skip("this release made no links")
-    assert len(manifests(cluster, host)) == 3
-    real = "kube-scheduler.manifest"
-    cluster.hosts[host].exec(["sh", "-c", 'rm "$0"; echo "kind: Pod" > "$0"', f"{MANIFESTS}/{real}"])
-    if way == "manual":
-        page = (Path(__file__).parents[2] / "docs/reference/cis.md").read_text()
-        cluster.hosts[host].exec(["sh", "-ec", page.partition("```sh")[2].partition("```")[0]])
-    output = play(cluster, assets.PLAYBOOKS / "master_install.yml", "--limit", host, "--diff")
-    assert (recap(output, host)["failed"], "/bin/ln" in output) == (0, way == "playbook"), output
-    assert manifests(cluster, host) == [real]
+    assert len(manifests(cluster, "m1")) == 3
+    real, restart = "kube-scheduler.manifest", "systemctl restart kube-controller-manager"
+    shell(f"rm {MANIFESTS}/{real}; echo 'kind: Pod' > {MANIFESTS}/{real}; cp -a kube-*.service /root")
+    page = (Path(__file__).parents[2] / "docs/reference/cis.md").read_text()
+    shell(page.partition("```sh")[2].partition("```")[0] + restart)
+    assert manifests(cluster, "m1") == [real]
+
+    shell(f"mv /root/kube-*.service .; systemctl daemon-reload; {restart}")
+    assert manifests(cluster, "m1") == ["kube-controller-manager.manifest", real]
+    output = play(cluster, assets.PLAYBOOKS / "master_install.yml", "--limit", "m1")
+    assert (recap(output, "m1")["failed"], manifests(cluster, "m1")) == (0, [real]), output

@@ -66,7 +66,7 @@ def test_a_restart_of_a_runtime_is_refused_with_a_command_that_allows_it(
     cluster.required = (("m2", "kubelet"), ("w2", "kube-proxy"), ("w3", "kube-proxy"))
     before = cluster.files()
     error = renew(*argv, code=5)
-    assert error["message"] == naming("m2", "w3", "docker.service", "kube-proxy.service")
+    assert error["message"].splitlines() == [naming(on, "docker.service", name) for on, name in cluster.required]
     assert (cluster.files(), cluster.restarts) == (before, [])
     plan = renew(*shlex.split(error["hint"].rpartition("scaler certs renew")[2]))["plan"]
     batches = [each["hosts"] for each in plan["steps"] if each["step"] == "worker_certs_renewed"]
