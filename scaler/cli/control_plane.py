@@ -112,7 +112,7 @@ def add_master(
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
-    """Add masters to a cluster, one at a time.
+    """Add masters to a cluster.
 
     No write fails meanwhile. Everything that can fail is tried before the host becomes a voting member of etcd;
     until then a failure is rolled back. Afterwards, run the same command again to continue. To go from one master
@@ -171,7 +171,7 @@ def remove_master(
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
-    """Remove masters from a cluster, one at a time.
+    """Remove masters from a cluster.
 
     No write fails meanwhile. The last master is never removed, nor one that etcd needs for its quorum. Until its
     member is removed, a failure is rolled back; afterwards, run the same command again to continue.

@@ -432,7 +432,8 @@ def _node_changes(
     for step, verb, where in (("entries_added", "add", "to"), ("entries_removed", "delete", "from")):
         if plan.entries and step in hosts_of:
             nodes = _names(hosts_of[step])
-            yield plan.entries.names_on, f"{verb} {nodes} {where} /etc/hosts"
+            kept = ", except in lines written by hand" if step == "entries_removed" else ""
+            yield plan.entries.names_on, f"{verb} {nodes} {where} /etc/hosts{kept}"
             yield plan.entries.routes_on, f"{verb} the route to the pods of {nodes}, also in {plan.entries.file}"
     resets = dict[str, list[str]]()
     for name in hosts_of.get("hosts_wiped", ()):

@@ -46,13 +46,13 @@ OPTIONS = {
         "--dead --to-standby",
     ),
     ("own", "replace-node w1"): (
-        f"{DRAIN} {NEW} --respect-annotations --outdated --pool --dead",
+        f"{DRAIN} {NEW} --respect-annotations --outdated --pool --dead --no-inherit",
         "--verify",
         "--autoscaler",
     ),
     ("cloud", "replace-node web-1"): (
         f"{DRAIN} --respect-annotations --verify --autoscaler",
-        NEW,
+        f"{NEW} --no-inherit",
         "--outdated --pool --dead",
     ),
     ("own", "scale --pool web --to 3"): (
