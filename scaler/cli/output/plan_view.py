@@ -391,12 +391,17 @@ def _count(number: int, noun: str) -> str:
 
 def _changes(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster, *, verbose: bool) -> Iterator[str]:
     """Yield what the steps ``specs`` change on hosts that are in the cluster already, and in scaler's own settings."""
+    for names, change in changed_hosts(plan, specs, cluster):
+        yield f"{_names(names, verbose=verbose)}: {change}"
+
+
+def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[tuple[Sequence[str], str]]:
+    """Return each change of existing hosts, after the names of these hosts."""
     hosts_of = dict[str, list[str]]()
     for spec in specs:
         hosts_of.setdefault(spec.step, []).extend(spec.hosts)
-    for names, change in (*_control_plane_changes(plan, hosts_of, cluster), *_node_changes(plan, hosts_of, cluster)):
-        if names:
-            yield f"{_names(names, verbose=verbose)}: {change}"
+    changes = (*_control_plane_changes(plan, hosts_of, cluster), *_node_changes(plan, hosts_of, cluster))
+    return [(names, change) for names, change in changes if names]
 
 
 def _control_plane_changes(

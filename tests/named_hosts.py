@@ -1,0 +1,113 @@
+"""A property of every test that runs the engine in its own process: no host is changed that the plan did not name.
+
+The plan is the first one that the command presented, so later rounds are held to it. Whatever reaches a host counts as
+a change, unless it is listed here as only reading.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import contextmanager
+from functools import wraps
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.cli import run_change
+from scaler.cli.output import plan_view
+from scaler.drivers import power
+from scaler.engine.run import Engine
+from scaler.gateways.kube import Kube
+from scaler.plan.plan import Plan
+from tests.fakes.etcd import FakeEtcd
+from tests.fakes.kube import FakeKube
+from tests.fakes.playbooks import FakePlaybooks
+from tests.fakes.ssh import FakeSsh
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+_READS = re.compile(
+    r"(cat|ls|test|true|journalctl|systemctl (show|cat)|ip -json address show)\b.*"
+    r"|\S+ - (\w+\.read\w*|https\.send|running\.commands|boot\.current)"
+    r"|\S+ -c .*AF_UNIX.* show stat \S+",
+    re.DOTALL,
+)
+
+
+def _named_by(plan: Any, cluster: Any) -> set[str]:
+    names = {host.name for host in plan.hosts}
+    if isinstance(plan, Plan):
+        names |= {*plan.candidates, *(name for hosts, _ in plan_view.changed_hosts(plan, plan.steps, cluster) for name in hosts)}
+    return names
+
+
+def _written_node(_: Kube, method: str, path: str, *__: Any, **___: Any) -> list[str]:
+    return re.findall(r"^/api/v1/nodes/([^/]+)", path) if method != "GET" else []
+
+
+# The ways to a host, each with a function that takes the same arguments and returns the hosts that are changed.
+_WAYS: dict[tuple[Any, str], Callable[..., Iterable[str]]] = {
+    (FakeSsh, "run"): lambda _, host, argv, **__: [] if _READS.fullmatch(" ".join(argv)) else [host.name],
+    (FakePlaybooks, "run"): lambda _, __, hosts, *___, **how: [] if how.get("check") else [h.name for h in hosts],
+    (power, "switch"): lambda _, host, __: [host.name],
+    (Kube, "_open"): _written_node,
+    (FakeKube, "_evict"): lambda _, pod, __: [pod["spec"]["nodeName"]],
+    (FakeEtcd, "remove"): lambda _, member: filter(None, [member.name]),
+}
+
+
+class NamedHosts:
+    """Collects the ``violations``: how each host that no plan named was changed."""
+
+    def __init__(self, patched: pytest.MonkeyPatch) -> None:
+        self.violations: dict[str, str] = {}
+        self._command: object = None
+        self._first_plans: dict[object, set[str]] = {}
+        self._running: list[set[str]] = []
+        patched.setattr(run_change, "observe", self._of_command(run_change.observe))
+        for name in ("run", "roll_back"):
+            patched.setattr(Engine, name, self._of_run(getattr(Engine, name)))
+        for (owner, name), changed in _WAYS.items():
+            patched.setattr(owner, name, self._watched(getattr(owner, name), changed))
+
+    def _of_command(self, observe: Any) -> Any:
+        @contextmanager
+        def observing(report: object, *more: Any) -> Iterator[Any]:
+            self._command = report
+            try:
+                with observe(report, *more) as observers:
+                    yield observers
+            finally:
+                self._command = None
+
+        return observing
+
+    def _of_run(self, run: Any) -> Any:
+        def running(engine: Any, *more: Any) -> Any:
+            own = _named_by(engine._context.plan, engine._context.cluster)
+            named = self._first_plans.setdefault(self._command or engine, own)
+            self.violations |= dict.fromkeys(own - named, "by a later plan")
+            self._running.append(named)
+            try:
+                return run(engine, *more)
+            finally:
+                self._running.remove(named)
+
+        return running
+
+    def _watched(self, way: Any, changed: Callable[..., Iterable[str]]) -> Any:
+        def watching(*args: Any, **options: Any) -> Any:
+            if self._running:
+                for name in set(changed(*args, **options)).difference(*self._running):
+                    self.violations.setdefault(name, f"{way.__qualname__}{[a for a in args if isinstance(a, str | list)]}")
+            return way(*args, **options)
+
+        return watching
+
+
+@pytest.fixture(autouse=True)
+def named_hosts() -> Iterator[NamedHosts]:
+    with pytest.MonkeyPatch.context() as patched:
+        yield (watcher := NamedHosts(patched))
+    assert not watcher.violations, f"changed, but not in the confirmed plan: {watcher.violations}"
