@@ -30,6 +30,14 @@ if TYPE_CHECKING:
 _UNCHANGED = "nothing was changed"
 
 
+class SilentHostError(PreflightError):
+    """Report that the leaving host ``name`` does not answer."""
+
+    def __init__(self, name: str, cause: str, *, hint: str) -> None:
+        super().__init__(f"{name} cannot be reached to be cleaned: {cause}", hint=hint)
+        self.name = name
+
+
 def must_be_same(
     session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str
 ) -> dict[str, RecordedIdentity]:
@@ -39,10 +47,9 @@ def must_be_same(
     for host in hosts:
         found, node = results[host.name], state.node(host.name)
         if isinstance(found, ScalerError):
-            if not _is_silent(found):
+            if not is_silent(found):
                 raise PreflightError(found.message, hint=_if_login_fails(host, found))
-            hint = _if_absent(host, node, group)
-            raise PreflightError(f"{host.name} cannot be reached to be cleaned: {found.message}", hint=hint)
+            raise SilentHostError(host.name, found.message, hint=_if_absent(host, node, group))
         wrong += _differences(session.cluster, state, host, found, group)
         uid = node.metadata.uid if node else ""
         seen[host.name] = RecordedIdentity(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
@@ -63,7 +70,7 @@ def must_be_lost(
         found, node = results[host.name], state.node(host.name)
         answers = f"{host.name} is not dead: SSH answers there"
         if isinstance(found, ScalerError):
-            if not _is_silent(found):
+            if not is_silent(found):
                 raise PreflightError(f"{answers} ({found.message})", hint=_if_login_fails(host, found))
         elif not _is_another_machine(cluster, state, host, found):
             hints = (hint for _, hint in _differences(cluster, state, host, found, group))
@@ -115,7 +122,8 @@ def running_host_hint(host: Host, group: str) -> str:
     )
 
 
-def _is_silent(error: ScalerError) -> bool:
+def is_silent(error: ScalerError) -> bool:
+    """Return whether nothing answered, as opposed to a refused key, login or sudo."""
     return isinstance(error, UnreachableError) and not isinstance(error, HostKeyError | LoginError | SudoError)
 
 

@@ -6,6 +6,7 @@ import json
 import os
 import time
 from datetime import timedelta
+from functools import lru_cache
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -45,9 +46,9 @@ class CertifiedCluster(FakeControlPlane):
     a unit. Time passes for the certificates with ``end_in``, which also cuts all connections.
     """
 
-    def __init__(self, directory: Path, **more: Any) -> None:
+    def __init__(self, directory: Path, *new: str, **more: Any) -> None:
         self.loaded: dict[tuple[str, str], list[x509.Certificate]] = {}
-        super().__init__(directory, **more)
+        super().__init__(directory, *new, **more)
         self.now = self.fakes.clock.now()
         self.started: dict[tuple[str, str], float] = {}
         self.loopback: dict[str, bytes] = {}
@@ -134,7 +135,7 @@ class CertifiedCluster(FakeControlPlane):
 
     def _install_files(self, host: Host, shared: bytes) -> None:
         cluster = self.context.cluster
-        files = credentials.issue_files(cluster, host, self.now) | {"shared.crt": shared}
+        files = self._issue(host) | {"shared.crt": shared}
         serving = issue(self._ca, CertificateSubject(host.name, dns=(host.name,)), [SERVER], self.now)
         proxy = issue(self._ca, CertificateSubject("system:kube-proxy"), [CLIENT], self.now)
         files["kubelet-server-current.pem"] = b"".join(serving)
@@ -209,4 +210,9 @@ class CertifiedCluster(FakeControlPlane):
 
 
 def certificates_of(path: Path) -> list[x509.Certificate]:
-    return bundles.certificates("\n".join(reading.certificates_in(path.read_text())))
+    return list(_parse(path.read_bytes()))
+
+
+@lru_cache
+def _parse(content: bytes) -> list[x509.Certificate]:
+    return bundles.certificates("\n".join(reading.certificates_in(content.decode())))

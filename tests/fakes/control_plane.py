@@ -310,10 +310,12 @@ class FakeControlPlane:
         """Return a directory with the credentials that init has given to ``host``."""
         directory = self.directory / "installed" / f"{host.name}-{etcd_only}"
         directory.mkdir(parents=True)
-        issued = credentials.issue_files(self.context.cluster, host, self.context.clock.now(), etcd_only=etcd_only)
-        for name, content in issued.items():
+        for name, content in self._issue(host, etcd_only=etcd_only).items():
             (directory / name).write_bytes(content)
         return directory
+
+    def _issue(self, host: Host, *, etcd_only: bool = False) -> dict[str, bytes]:
+        return credentials.issue_files(self.context.cluster, host, self.context.clock.now(), etcd_only=etcd_only)
 
     def _write_inventory(self) -> None:
         cluster = self.context.cluster

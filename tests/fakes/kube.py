@@ -49,6 +49,7 @@ class FakeKube(Kube):
     ``before_get``            called before objects are read; ``on_approved`` and ``on_lease`` after those writes
     ``pod_answers``           the output of a script in a pod on a node; ``pod_log`` its log
     ``pod_ends``              whether a deleted pod ends at once; its controller creates another on an uncordoned node
+    ``pod_fits``              whether the scheduler may place a test pod on a node
     ``kubelet_fails``         why the API servers get no answer from a node's kubelet
     ``requests``, ``evicted``   the requests, and the pods that it evicted, in order
     ========================  =====================================================================================
@@ -76,6 +77,7 @@ class FakeKube(Kube):
         self.pod_log: Callable[[str], str] = lambda _: "scaler-verify-runs\n"
         self.pod_answers: Callable[[str, str], str] = all_well
         self.pod_starts: Callable[[str], bool] = lambda _: True
+        self.pod_fits: Callable[[str], bool] = lambda _: True
         self.pod_ends: Callable[[str], bool] = lambda _: True
         self.kubelet_fails: Callable[[str], str] = lambda _: ""
         self.policy: Callable[[JsonObject], str] = lambda _: ""
@@ -393,7 +395,7 @@ class FakeKube(Kube):
         if fields[0]["operator"] == "In":
             return str(names[0])
         uncordoned = [name for name, item in self.of("Node").items() if not item["spec"].get("unschedulable")]
-        return next((name for name in uncordoned if name not in names), "")
+        return next((name for name in uncordoned if name not in names and self.pod_fits(name)), "")
 
     def _start_pods(self) -> None:
         for number, pod in enumerate(self._all("Pod")):

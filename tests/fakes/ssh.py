@@ -110,6 +110,8 @@ class FakeSsh:
             case ["sh", "-c", script, "start", *units] if "enable --now" in script:
                 machine.running |= set(units)
                 return SshResult(0, "", "")
+            case ["sh", "-c", _, "terminate", *pods]:
+                return SshResult(0, "".join(f"{each.partition(':')[2]}\n" for each in pods), "")
             case ["containerd", "--version"] | ["find", *_]:
                 # No runtime, and no cache.
                 return SshResult(1, "", "")

@@ -1,0 +1,361 @@
+"""Every changing command against every common fault: it succeeds, or its plan is refused with a next step that works.
+
+A cell of a table is ``ok``, or the way out of the refusal. The test takes that way only if ``next:`` prints it:
+
+============  ==========================================================================================
+``--OPTION``  add the option to the command
+``boot``      bring back the host that is down
+another word  run the printed command of scaler that has this word, then the refused command again
+============  ==========================================================================================
+
+``then`` marks a command whose own work includes the host that is down. It is not refused: it runs as far as it can, and
+its error has the way out. ``given`` is the reason to run a command, ``effect`` what holds afterwards.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import pytest
+import typer
+from typer.core import TyperGroup
+from typer.testing import CliRunner
+
+from scaler.cli.main import app
+from scaler.cli.output.progress import ProgressPrinter
+from scaler.errors import PartialError, StepError
+from scaler.gateways.kube import resources
+from scaler.gateways.local import scaler_process
+from tests.fakes.controllers import PowerCutError
+from tests.fakes.kubelets import serving_spec
+from tests.fakes.managed import Managed
+from tests.fakes.reboots import BOOT_SECONDS, KUBELET_SECONDS
+from tests.fakes.scheduler import CPUS, FakeScheduler
+from tests.fakes.whole_cluster import WholeCluster
+from tests.unit.cli.test_add_master import opened
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+    from pathlib import Path
+
+    from scaler.engine.events import Event
+
+SELF_MANAGED = """
+command                              | given              | effect        | w1 down                            | m1 down       | lb1 down | w1 cordoned | full            | w1 unfinished | m1 unfinished
+add-node w4                          |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+remove-node w1                       |                    | -w1           | --dead                             | ok            | ok       | ok          | --allow-pending | --dead        | ok
+remove-node w2                       |                    | -w2           | ok                                 | ok            | ok       | ok          | --allow-pending | ok            | ok
+remove-node w2 --dead                | lost w2            | -w2           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+replace-node w1                      |                    | +w4 -w1       | --dead                             | ok            | ok       | ok          | ok              | --dead        | ok
+replace-node w2                      |                    | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+replace-node w2 --dead               | lost w2            | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+replace-node --outdated              | outdated w2        | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+scale --pool web --to 4              |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+scale --pool web --to 2              |                    | workers=2     | remove-node                        | ok            | ok       | ok          | --allow-pending | remove-node   | ok
+prefetch w4                          |                    | prefetched=w4 | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+reboot w1                            |                    | rebooted=w1   | boot                               | ok            | ok       | ok          | --allow-pending | then boot     | ok
+reboot w2                            |                    | rebooted=w2   | ok                                 | ok            | ok       | ok          | --allow-pending | ok            | ok
+reboot m2                            |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | ok
+reboot lb2                           |                    | rebooted=lb2  | ok                                 | ok            | boot     | ok          | ok              | ok            | ok
+reboot --pool web                    |                    | rebooted=w3   | --skip-unhealthy                   | ok            | ok       | ok          | --allow-pending | then boot     | ok
+repair                               | hung w2            | rebooted=w2   | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok
+repair                               | broken w2          | +w4 -w2       | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok
+add-master m6 --allow-even           |                    | +m6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+remove-master m2 --allow-even        |                    | -m2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+remove-master m2 --dead --allow-even | 5 masters, lost m2 | -m2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+replace-master m2 m6                 |                    | +m6 -m2       | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+replace-master m1 m6 --dead          | lost m1            | +m6 -m1       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+add-etcd e6 --allow-even             | 3 etcd             | +e6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+remove-etcd e2 --allow-even          | 3 etcd             | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+remove-etcd e2 --dead --allow-even   | 3 etcd, lost e2    | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+snapshot                             |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+certs renew w2                       | expiring w2        | renewed=w2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+certs renew m2                       | expiring m2        | renewed=m2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+certs renew                          | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok
+certs approve                        | requesting w2      | approved=w2   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+runs resume RUN                      | joining w4         | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+runs rollback RUN                    | joining w4         | -w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+job run backup                       |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+job run grow                         |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+job run renew                        | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok
+job run repair                       | hung w2            | rebooted=w2   | then replace-node                  | ok            | ok       | ok          | ok              | ok            | ok
+job run reboot-m2                    |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | resume
+"""  # noqa: E501 - one row for each command
+MANAGED = """
+command                             | given | effect            | web-1 down | web-1 cordoned | full            | web-1 unfinished
+add-node --pool web --count 1       |       | web=4 db=1        | ok         | ok             | ok              | ok
+remove-node web-1                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
+remove-node web-2                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
+replace-node web-2                  |       | web=3 db=1 -web-2 | ok         | ok             | ok              | ok
+scale --pool web --to 4             |       | web=4 db=1        | ok         | ok             | ok              | ok
+scale --pool web --to 2             |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
+pool create new --like web --size 1 |       | new=1             | ok         | ok             | ok              | ok
+pool replace web new                |       | new=3 web=0       | ok         | ok             | ok              | ok
+pool delete db                      |       | db=0              | ok         | ok             | --allow-pending | ok
+pool autoscale web --min 1 --max 5  |       | autoscaled=web    | ok         | ok             | ok              | ok
+"""  # noqa: E501 - one row for each command
+WITHOUT_A_ROW = {
+    "changes nothing": "help, version, completion, status, lint, certs list, inventory show, inventory check, "
+    "job list, job show, job next, job history, pool list, pool show, pool check, runs list, runs show",
+    "writes only files on this machine": "trust, kubeconfig, adopt, inventory new, inventory digests, job install, "
+    "job uninstall, autoscaler install, autoscaler certificates",
+    "changes only scaler's own records": "unlock, runs prune, runs abandon",
+    "creates only test pods, and exists to report faults": "verify",
+    "has no cluster yet": "init",
+    "runs add-node and remove-node": "autoscaler serve",
+    "runs kubectl": "kubectl",
+    "manages the lab": "lab up, lab status, lab ssh, lab down, lab do",
+}
+JOBS = """
+jobs:
+  backup: {schedule: daily, action: {do: snapshot}}
+  grow: {schedule: daily, action: {do: scale, pool: web, to: 4}}
+  renew: {schedule: daily, action: {do: certs, renew: true}}
+  reboot-m2: {schedule: daily, action: {do: reboot, hosts: [m2]}}
+  repair: {schedule: daily, action: {do: repair, max_unhealthy: 2}}
+"""
+
+
+class Cell(NamedTuple):
+    command: str
+    given: str
+    effect: str
+    fault: str
+    outcome: str
+
+
+def cells(table: str) -> list[Cell]:
+    head, *rows = ([text.strip() for text in line.split("|")] for line in table.strip().splitlines())
+    return [
+        Cell(command, given, effect, fault, outcome)
+        for command, given, effect, *outcomes in rows
+        for fault, outcome in zip(head[3:], outcomes, strict=True)
+    ]
+
+
+def name_of(cell: Cell) -> str:
+    return ", ".join(filter(None, (cell.command, cell.given, cell.fault)))
+
+
+def commands_of(group: TyperGroup, prefix: str = "") -> Iterator[tuple[str, set[str]]]:
+    """Yield each command with its options."""
+    for name, command in group.commands.items():
+        if isinstance(command, TyperGroup):
+            yield from commands_of(command, f"{prefix}{name} ")
+        else:
+            yield prefix + name, {option for param in command.params for option in param.opts}
+
+
+OPTIONS = dict(commands_of(typer.main.get_group(app)))
+
+
+def command_in(line: str) -> str:
+    return next(name for name in OPTIONS if f"{line} ".startswith(f"{name} "))
+
+
+class Operator:
+    """Types commands for one cluster."""
+
+    def __init__(self, directory: Path, sleep: Callable[[float], None]) -> None:
+        self._cluster, self._sleep = f"--cluster {shlex.quote(str(directory))}", sleep
+
+    def run(self, line: str, option: str = "--yes") -> dict[str, Any]:
+        """Run a command, with ``option`` if it has that, and return its envelope."""
+        return self.paste(f"{line} {self._cluster}", option)
+
+    def paste(self, line: str, option: str = "--yes") -> dict[str, Any]:
+        self._sleep(1)
+        argv = [*shlex.split(line), *OPTIONS[command_in(line)] & {option}, "--output", "json"]
+        return dict(json.loads(CliRunner().invoke(app, argv, catch_exceptions=False).stdout))
+
+    def kill(self, line: str, step: str) -> str:
+        """Kill a command before ``step``, and return its run."""
+
+        def on_event(_: object, event: Event) -> None:
+            if (event.kind, event.step) == ("step-intent", step):
+                raise PowerCutError(event.run)
+
+        with pytest.MonkeyPatch.context() as patched:
+            patched.setattr(ProgressPrinter, "on_event", on_event)
+            with pytest.raises(PowerCutError) as killed:
+                self.run(line)
+        return str(killed.value)
+
+    def carry_out(self, line: str, outcome: str, state: Callable[[], object], boot: Callable[[str], None]) -> None:
+        """Run a command, take each way out in ``outcome``, and run the command again, until it succeeds."""
+        for way in [] if outcome == "ok" else outcome.split(", "):
+            error = self._must_end_early(line) if way.startswith("then ") else self._must_be_refused(line, state)
+            word, hint = way.removeprefix("then "), error["hint"] or error["message"]
+            if word == "boot":
+                printed("repair|fix|bring", hint)
+                boot(error["message"])
+            elif word.startswith("--"):
+                line += " " + printed(rf"{word}(?: \d+)?(?![\w-])", hint)
+            else:
+                must_succeed(self.paste(printed(rf"(?<=scaler )(?:\w+ )?{word}\b[^;,()\n]*", hint)))
+        must_succeed(self.run(line))
+
+    def _must_be_refused(self, line: str, state: Callable[[], object]) -> dict[str, str]:
+        before = state()
+        planned, refused = self.run(line, "--plan"), self.run(line)
+        assert refused["exit_code"], "it was not refused"
+        assert state() == before, refused["error"]
+        assert (planned["exit_code"], planned["error"]["hint"]) == (refused["exit_code"], refused["error"]["hint"])
+        return dict(refused["error"])
+
+    def _must_end_early(self, line: str) -> dict[str, str]:
+        ended = self.run(line)
+        assert ended["exit_code"] in {PartialError.exit_code, StepError.exit_code}, ended.get("error")
+        return dict(ended["error"])
+
+
+def printed(pattern: str, hint: str) -> str:
+    found = re.search(pattern, hint)
+    assert found, f"next: {hint}"
+    return found[0]
+
+
+def must_succeed(envelope: dict[str, Any]) -> None:
+    assert envelope["exit_code"] == 0, f"{envelope['exit_code']} {envelope['error']}"
+
+
+def run_for_job(self: scaler_process.Commands, argv: Sequence[str], **_: object) -> scaler_process.CommandResult:
+    """Run a job's command in this process, which has the fakes."""
+    result = CliRunner().invoke(app, argv, env={scaler_process.JOB_VARIABLE: self._job}, catch_exceptions=False)
+    return scaler_process.CommandResult(result.exit_code, scaler_process.envelope(result.stdout))
+
+
+def cause_fault(cluster: WholeCluster, operator: Operator, fault: str) -> None:
+    match fault.split():
+        case [name, "down"]:
+            cluster.power_off(name)
+        case [name, "cordoned"]:
+            cluster.kube.cordon([name])
+        case ["full"]:
+            cluster.scheduler.scale(3 * CPUS)
+        case ["w1", "unfinished"]:
+            # The host does not boot.
+            cluster.reboots.stuck.add("w1")
+            assert operator.run("reboot w1 --boot-timeout 10s")["exit_code"] == 9
+            cluster.power_off("w1")
+        case ["m1", "unfinished"]:
+            # The host boots, but stays cordoned and out of the load balancers.
+            operator.kill("reboot m1", "hosts_booted")
+            for seconds in (BOOT_SECONDS, KUBELET_SECONDS):
+                cluster.clock.sleep(seconds)
+                cluster.kube.get(resources.NODES)
+        case _:
+            raise AssertionError(fault)
+
+
+def give_reason(cluster: WholeCluster, given: str) -> None:
+    """Give the command something to do."""
+    match given.split()[-2:]:
+        case ["lost", name]:
+            cluster.power_off(name)
+        case ["outdated", name]:
+            cluster.kube.of("Node")[name]["status"]["nodeInfo"]["kubeletVersion"] = "v1.19.9"
+        case ["hung" | "broken" as how, name]:
+            cluster.reboots.set_ready(name, "False")
+            cluster.reboots.sick |= {name} if how == "broken" else set()
+        case ["expiring", name]:
+            cluster.end_in(7, [name])
+        case ["requesting", name]:
+            cluster.kube.submit(name, **serving_spec(name, cluster.host(name).address))
+
+
+def memberships(cluster: WholeCluster, name: str) -> list[bool]:
+    """Return for each list that a host of its kind belongs in whether it is there."""
+    groups, nodes, address = cluster.groups(), cluster.kube.of("Node"), cluster.host(name).address
+    if name.startswith("w"):
+        return [name in groups["workers"], name in nodes]
+    member = [name in groups["etcd"], name in cluster.etcd.voters]
+    member += [address in servers for servers in cluster.lists().values()]
+    backend = [name in each.servers for each in cluster.balancers.values() if each.runs]
+    return member if name.startswith("e") else [name in groups["masters"], name in nodes, *member, *backend]
+
+
+def has_effect(cluster: WholeCluster, effect: str) -> bool:
+    if effect[0] in "+-":
+        return set(memberships(cluster, effect[1:])) == {effect[0] == "+"}
+    soon = cluster.now + timedelta(days=30)
+    expiring = {
+        name
+        for (name, unit), own in cluster.loaded.items()
+        if unit in {"kube-apiserver", "kube-proxy"}
+        for each in own
+        if each.not_valid_after_utc < soon
+    }
+    found = {
+        "workers": {str(len(cluster.groups()["workers"]))},
+        "snapshots": {str(len(cluster.etcd.snapshots))},
+        "prefetched": cluster.prefetched,
+        "rebooted": set(cluster.reboots.log),
+        "renewed": cluster.services.keys() - expiring,
+        "approved": cluster.kube.approved(),
+    }
+    what, value = effect.split("=")
+    return value in found[what]
+
+
+@pytest.mark.parametrize("cell", cells(SELF_MANAGED), ids=name_of)
+def test_self_managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cell: Cell) -> None:
+    cluster = WholeCluster(tmp_path, **{group: int(size) for size, group in re.findall(r"\b(\d) (\w+)", cell.given)})
+    opened(cluster, monkeypatch, tmp_path)
+    (tmp_path / "jobs.yaml").write_text(JOBS)
+    monkeypatch.setattr(scaler_process.Commands, "run", run_for_job)
+    operator = Operator(tmp_path, cluster.clock.sleep)
+    run = operator.kill("add-node w4", "join_verified") if cell.given == "joining w4" else ""
+    cause_fault(cluster, operator, cell.fault)
+    give_reason(cluster, cell.given)
+    cluster.clock.sleep(3600)
+    faulty = cell.fault.split()[0]
+
+    def boot(message: str) -> None:
+        assert faulty in message
+        cluster.power_on(faulty)
+
+    operator.carry_out(cell.command.replace("RUN", run), cell.outcome, cluster.state, boot)
+    assert [effect for effect in cell.effect.split() if not has_effect(cluster, effect)] == []
+    assert (cluster.outages, cluster.etcd.quorate_ever_since) == ([], True)
+    assert cluster.reboots.cordoned() <= {faulty}
+    if cell.fault == "w1 cordoned":
+        assert cluster.reboots.cordoned() == {"w1"} & cluster.kube.of("Node").keys()
+
+
+@pytest.mark.parametrize("cell", cells(MANAGED), ids=name_of)
+def test_managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cell: Cell) -> None:
+    cluster = Managed(tmp_path, monkeypatch)
+    cloud, kube, operator = cluster.cloud, cluster.api, Operator(tmp_path, cluster.clock.sleep)
+    cloud.add("web", 3)
+    cloud.add("db", 1)
+    FakeScheduler(kube).scale(4 * CPUS if cell.fault == "full" else 4)
+    match cell.fault.split():
+        case [name, "down"]:
+            kube.of("Node")[name]["status"]["conditions"][0]["status"] = "Unknown"
+        case [name, "cordoned"]:
+            kube.cordon([name])
+        case [name, "unfinished"]:
+            operator.kill(f"remove-node {name}", "nodes_drained")
+
+    def state() -> str:
+        kube.get(resources.PODS)
+        return repr((kube.objects, cloud.writes))
+
+    operator.carry_out(cell.command, cell.outcome, state, pytest.fail)
+    found = {f"{pool}={len(cloud.of(pool))}" for pool in ("web", "db", "new")}
+    found |= {f"autoscaled={pool.name}" for pool in cloud.pools() if pool.autoscaled}
+    found |= {f"-{name}" for name in {"web-1", "web-2"} - kube.of("Node").keys()}
+    assert set(cell.effect.split()) <= found
+
+
+def test_every_command_has_a_row_or_a_reason() -> None:
+    lines = {cell.command for cell in cells(SELF_MANAGED) + cells(MANAGED)}
+    excused = {name for names in WITHOUT_A_ROW.values() for name in names.split(", ")}
+    assert set(map(command_in, lines)) == OPTIONS.keys() - excused
+    with_dead = {command_in(line) for line in lines if "--dead" in line}
+    assert with_dead == {name for name, options in OPTIONS.items() if "--dead" in options}
