@@ -91,7 +91,7 @@ add-node --pool web --count 1       |       | web=4 db=1        | ok         | o
 remove-node web-1                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
 remove-node web-2                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
 replace-node web-2                  |       | web=3 db=1 -web-2 | ok         | ok             | ok              | ok
-scale --pool web --to 4             |       | web=4 db=1        | ok         | ok             | ok              | ok
+scale --pool web --to 4 --verify    |       | web=4 db=1        | ok         | ok             | ok              | ok
 scale --pool web --to 2             |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
 pool create new --like web --size 1 |       | new=1             | ok         | ok             | ok              | ok
 pool replace web new                |       | new=3 web=0       | ok         | ok             | ok              | ok
