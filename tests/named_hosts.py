@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from contextlib import contextmanager
-from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -38,7 +37,10 @@ _READS = re.compile(
 def _named_by(plan: Any, cluster: Any) -> set[str]:
     names = {host.name for host in plan.hosts}
     if isinstance(plan, Plan):
-        names |= {*plan.candidates, *(name for hosts, _ in plan_view.changed_hosts(plan, plan.steps, cluster) for name in hosts)}
+        names |= {
+            *plan.candidates,
+            *(name for hosts, _ in plan_view.changed_hosts(plan, plan.steps, cluster) for name in hosts),
+        }
     return names
 
 
@@ -100,7 +102,9 @@ class NamedHosts:
         def watching(*args: Any, **options: Any) -> Any:
             if self._running:
                 for name in set(changed(*args, **options)).difference(*self._running):
-                    self.violations.setdefault(name, f"{way.__qualname__}{[a for a in args if isinstance(a, str | list)]}")
+                    self.violations.setdefault(
+                        name, f"{way.__qualname__}{[a for a in args if isinstance(a, str | list)]}"
+                    )
             return way(*args, **options)
 
         return watching

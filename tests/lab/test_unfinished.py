@@ -18,8 +18,10 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 # With this drop-in, a reboot ends with the host switched off.
 DROP_INS = "/run/systemd/system/systemd-reboot.service.d"
-STAY_OFF = (f"mkdir {DROP_INS}; printf '[Unit]\\nSuccessAction=poweroff-force\\n' > {DROP_INS}/off.conf; "
- "systemctl daemon-reload")
+STAY_OFF = (
+    f"mkdir {DROP_INS}; printf '[Unit]\\nSuccessAction=poweroff-force\\n' > {DROP_INS}/off.conf; "
+    "systemctl daemon-reload"
+)
 ACTIONS = {
     "backup": {"do": "snapshot"},
     "repair": {"do": "repair", "after": "1s"},
