@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler.app import addresses, host_checks
 from scaler.app.certs import last_seen
-from scaler.app.control_plane import balancer_files
+from scaler.app.control_plane import balancer_checks, balancer_files
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -63,6 +63,8 @@ class Session(Runner):
     stable_at: float = float("-inf")
     # The hosts that were checked for a plan.
     checked: set[str] = field(default_factory=set)
+    # A load balancer that is down for the plan is left out of the run too.
+    balancers_down: dict[str, ScalerError] = field(default_factory=dict)
     routes: Routes = field(default_factory=Routes)
     # About the inventory's hosts, for every command.
     warnings: tuple[str, ...] = ()
@@ -178,6 +180,7 @@ class Session(Runner):
             own_members=self.own_members(),
             stable_at=self.stable_at,
             answered=self.ssh.answered,
+            balancers_down=self.balancers_down,
             preflight=self.preflight,
             rechecks=self.rechecks,
         )
@@ -189,9 +192,13 @@ class Session(Runner):
         plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), makes=makes, dead=dead)
         return self.context(plan)
 
-    def with_balancer_files(self, plan: Plan) -> Plan:
-        """Return ``plan`` with the files of the existing load balancers that it edits."""
-        return balancer_files.add_to_plan(self.context(plan), self.ssh)
+    def with_balancers(self, plan: Plan) -> Plan:
+        """Check the load balancers that ``plan`` uses; return it with the warnings, and the files that it edits."""
+        if not balancer_checks.uses_balancers(plan):
+            return plan
+        context = self.context(plan)
+        warnings = (*plan.warnings, *(() if plan.without_api else balancer_checks.inspect(context)))
+        return balancer_files.add_to_plan(context, self.ssh).model_copy(update={"warnings": warnings})
 
     def check(self, plan: AnyPlan) -> None:
         """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.
@@ -205,6 +212,9 @@ class Session(Runner):
             hooks.check_programs(plan, self.cluster)
             inventory_steps.check_removals(plan, self.cluster)
             inventory_steps.check_additions(plan, self.cluster)
+            # Nothing runs on a host that has only a load balancer that is left out.
+            members = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
+            self.checked |= self.balancers_down.keys() - members
             if edited := host_checks.must_pass(self.ssh, self.cluster, plan, self.checked):
                 balancer_files.must_be_kept(self.context(plan), self.ssh, edited)
 

@@ -165,7 +165,7 @@ def _masters(status: Status) -> Iterator[Problem]:
 
 def _balancers(status: Status) -> Iterator[Problem]:
     for balancer in status.balancers:
-        yield from _balancer(balancer)
+        yield from _balancer(balancer, {master.name for master in status.masters})
     known = [b for b in status.balancers if b.vip is not None]
     holders = [b.name for b in known if b.vip]
     if status.vip and len(holders) > 1:
@@ -177,7 +177,7 @@ def _balancers(status: Status) -> Iterator[Problem]:
         yield Problem(message=f"no load balancer holds VIP {status.vip}", next="systemctl status keepalived on each")
 
 
-def _balancer(balancer: BalancerSnapshot) -> Iterator[Problem]:
+def _balancer(balancer: BalancerSnapshot, masters: set[str]) -> Iterator[Problem]:
     if balancer.backends is None:
         return
     if not any(backend.up for backend in balancer.backends):
@@ -190,7 +190,8 @@ def _balancer(balancer: BalancerSnapshot) -> Iterator[Problem]:
         )
         return
     for backend in balancer.backends:
-        if not backend.up:
+        # A former master is reported as a difference in membership, with its repair.
+        if not backend.up and backend.name in masters:
             why = f": {backend.reason}" if backend.reason else ""
             state = "gives no answer" if backend.no_answer else "is down"
             yield Problem(

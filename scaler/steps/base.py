@@ -11,6 +11,7 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import difference
 from scaler.gateways.ssh import HostKeyError, on_each
 from scaler.model.roster import Roster
+from scaler.plan.recipes import repair
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
@@ -74,6 +75,8 @@ class StepContext(RunContext):
     signer: Signer | None = None
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
+    # The load balancers that this command leaves out, with the cause.
+    balancers_down: dict[str, ScalerError] = field(default_factory=dict)
     # For hosts that reboot: the boot ID before that, and the controllers of their pods before the drain.
     boot_ids: dict[str, str] = field(default_factory=dict)
     controllers: dict[str, list[Controller]] = field(default_factory=dict)
@@ -102,6 +105,11 @@ class StepContext(RunContext):
         """Return the members that the inventory has now."""
         masters, etcd = (tuple(host.name for host in group) for group in (self.cluster.masters, self.cluster.etcd))
         return Roster(masters=masters, etcd=etcd, workers=len(self.cluster.working()))
+
+    def finish(self) -> None:
+        """Report what the load balancers need that were left out."""
+        for name, advice in repair.balancer_advice(self.plan, self.cluster, self.balancers_down).items():
+            self.postpone(name, advice)
 
     def recall(self, fact: dict[str, Any]) -> None:
         """Restore what a step of an earlier run recorded: its learners and bootstrap tokens."""

@@ -269,11 +269,6 @@ def test_a_second_voting_member_that_fails_before_its_api_server_starts_is_finis
 # What preflight sees: nothing has begun, so what is shown after mending is that the same command goes through again.
 
 
-def unreachable_balancer(cluster: Cluster) -> Callable[[], None]:
-    cluster.hosts["lb2"].kill()
-    return cluster.hosts["lb2"].power_on
-
-
 def stale_data(cluster: Cluster) -> Callable[[], None]:
     cluster.hosts["m2"].exec(["mkdir", "-p", "/var/lib/etcd/data/member"])
     return lambda: _none(cluster.hosts["m2"].exec(["rm", "-r", "/var/lib/etcd/data"]))
@@ -312,7 +307,6 @@ def another_clusters_host(cluster: Cluster) -> Callable[[], None]:
 
 
 REFUSED = {
-    "unreachable balancer": (unreachable_balancer, 7, "lb2"),
     "stale data": (stale_data, 4, "/var/lib/etcd"),
     "foreign learner": (foreign_learner, 5, "a learner that scaler did not add"),
     "missing name": (missing_name, 3, "does not carry"),
@@ -469,21 +463,19 @@ def test_a_load_balancer_that_refuses_its_configuration_keeps_the_old_one(master
 
 
 @pytest.mark.long
-def test_a_lost_load_balancer_stops_the_run_before_the_other_is_updated(masters: Masters) -> None:
+def test_a_load_balancer_that_is_lost_during_the_run_is_updated_later(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
     (holder,) = (name for name in ("lb1", "lb2") if holds_vip(cluster, name))
     (other,) = {"lb1", "lb2"} - {holder}
-    before = cluster.tree(holder), cluster.processes(holder)
     with writing(cluster.where, f"lost-{secrets.token_hex(3)}", pace=SELDOM) as written:
         argv = ("add-master", "m2", "--allow-even", "--cluster", FRONTED, "--yes", "--output", "jsonl")
         process = cluster.start(*argv)
         read_until(process, "step-intent", "balancers_updated")
         cluster.hosts[other].kill()
         ended = [json.loads(line) for line in process.stdout or ()][-1]
-        assert process.wait(timeout=300) == 9, ended
-        assert other in ended["data"]["failed"]["m2"], ended
-        assert (cluster.tree(holder), cluster.processes(holder)) == before
+        assert process.wait(timeout=300) == 0, ended
+        assert other in ended["data"]["later"], ended
         cluster.hosts[other].power_on()
         wait_until(lambda: _serves(cluster.hosts[other]), f"{other} serves again", timeout=30)
         code, envelope = cluster.change("add-master", "m2", "--allow-even")

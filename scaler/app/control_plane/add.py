@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
-from scaler.app.control_plane import addition
+from scaler.app.control_plane import addition, balancer_checks, balancer_files
 from scaler.errors import InputError, PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.membership import RowKind
@@ -41,7 +41,7 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members())
     context = session.context_for_planning(change)
     down = {master.name: why for master in cluster.masters if (why := why_not_ready(context, master))}
-    with addition.as_preflight_error():
+    with balancer_checks.as_preflight_error():
         table = membership.inspect(context, everywhere=False, configured=True)
         others = tuple(row for row in table.rows if row.kind not in repair.KINDS)
         addition.check_membership(table.model_copy(update={"rows": others}), cluster, ())
@@ -57,9 +57,9 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         )
     if wrong:
         session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
-    later = [f"{name}: its load balancer was not read: {why}" for name, why in context.later.items()]
+    later = repair.balancer_warnings(context.plan, cluster, context.balancers_down)
     plan = repair.plan(change, cluster, hosts, wrong, all_ready=not down, later=later)
-    return session.with_balancer_files(plan)
+    return balancer_files.add_to_plan(session.context(plan), session.ssh)
 
 
 def _read_backends(context: StepContext, down: Collection[str]) -> Iterator[MembershipRow]:
@@ -80,7 +80,7 @@ def plan_masters(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     """Inspect the cluster and the new hosts, and return the plan; nothing is changed."""
     if _are_members(hosts, session.cluster.masters):
         return plan_repair(session, "add-master", hosts, progress)
-    return session.with_balancer_files(plan_new_masters(session, hosts, allow_even=allow_even, progress=progress))
+    return session.with_balancers(plan_new_masters(session, hosts, allow_even=allow_even, progress=progress))
 
 
 def plan_new_masters(
@@ -130,7 +130,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     plan = add_etcd.plan(
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
     )
-    return session.with_balancer_files(plan.model_copy(update={"follows": snapshot.existing.follows}))
+    return session.with_balancers(plan.model_copy(update={"follows": snapshot.existing.follows}))
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks, preflight
-from scaler.app.control_plane import parity
+from scaler.app.control_plane import balancer_checks, parity
 from scaler.app.workers.add import check_version_skew
-from scaler.errors import GuardError, PreflightError, StepError
+from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
@@ -21,7 +20,7 @@ from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
     from scaler.install.masters import Group
@@ -123,7 +122,11 @@ def _inspect_cluster(
 ) -> ClusterSnapshot:
     """Read nodes, masters, load balancers and the new hosts; raises PreflightError with the problems."""
     cluster = session.cluster
-    state = kube.inspect(session.kube)
+    try:
+        state = kube.inspect(session.kube)
+    except UnreachableError:
+        balancer_checks.explain_outage(session.context_for_planning(_COMMANDS[becomes]))
+        raise
     if becomes == "masters":
         check_version_skew(cluster, state)
         if versions.minor(cluster.settings.kubernetes_version) != versions.minor(state.server_version):
@@ -136,7 +139,7 @@ def _inspect_cluster(
     running = parity.RunningHosts(session, becomes, lost)
     dead = tuple(host.name for host in lost)
     context = session.context_for_planning(_COMMANDS[becomes], (*hosts, *lost), makes=becomes, dead=dead)
-    with as_preflight_error():
+    with balancer_checks.as_preflight_error():
         # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
         table = membership.inspect(context, everywhere=not cluster.own_etcd, configured=True)
     warnings = check_membership(table, cluster, {host.name for host in hosts}, {host.name for host in lost})
@@ -168,15 +171,6 @@ def _inspect_cluster(
     warnings += [*build.warnings, *network.warnings, *preflight.must_pass(findings), *running.check(addition)]
     existing = network._replace(profile=running.profile).existing_nodes
     return ClusterSnapshot(state, table, tuple(warnings), existing, build, tuple(findings))
-
-
-@contextmanager
-def as_preflight_error() -> Iterator[None]:
-    """Report the StepError of a read that is shared with the steps as a PreflightError."""
-    try:
-        yield
-    except StepError as e:
-        raise PreflightError(e.message, hint=f"{e.hint or 'repair it first'}; nothing was changed") from e
 
 
 def check_membership(

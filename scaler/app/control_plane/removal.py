@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler import assets
 from scaler.app import addresses, networks
-from scaler.app.control_plane import addition, api_clients, endpoint
+from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint
 from scaler.app.leaving_hosts import (
     must_be_lost,
     must_be_same,
@@ -88,6 +88,7 @@ def inspect(
             state = kube.inspect(remaining.kube)
         except UnreachableError:
             if not dead or joining or absent or voting != {host.name for host in hosts} or _api_answers(remaining):
+                balancer_checks.explain_outage(remaining.context_for_planning(COMMANDS[group]))
                 raise
             return _without_api(session, etcd, hosts, group)
         staying = [master for master in cluster.masters if master not in hosts]
@@ -245,7 +246,7 @@ def _members_must_be_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
 def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> MembershipTable:
     names = tuple(host.name for host in hosts) if dead else ()
     context = session.context_for_planning(COMMANDS[group], hosts, makes=group, dead=names)
-    with addition.as_preflight_error():
+    with balancer_checks.as_preflight_error():
         return membership.inspect(context, everywhere=False, configured=True)
 
 

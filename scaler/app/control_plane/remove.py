@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
-    from scaler.model.inventory import Host
     from scaler.plan.plan import Plan
 
 
@@ -25,16 +24,10 @@ def plan_masters(
     allow_even: bool,
     dead: bool,
     progress: Callable[[str], None],
-    joining: Sequence[Host] = (),
 ) -> Plan:
-    """Inspect the cluster and the masters to remove, and return the plan; nothing is changed.
-
-    ``joining`` are masters that are added before any is removed.
-    """
-    leaving = removal.inspect(
-        session, names, group="masters", drain=drain, dead=dead, progress=progress, joining=joining
-    )
-    return session.with_balancer_files(remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even))
+    """Inspect the cluster and the masters to remove, and return the plan; nothing is changed."""
+    leaving = removal.inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress)
+    return session.with_balancers(remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even))
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -60,7 +53,7 @@ def plan_members(
             hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",
         )
     leaving = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
-    return remove_etcd.plan(cluster, leaving, allow_even=allow_even)
+    return session.with_balancers(remove_etcd.plan(cluster, leaving, allow_even=allow_even))
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

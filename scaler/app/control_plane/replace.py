@@ -8,7 +8,7 @@ from scaler.app.control_plane import add, removal, remove
 from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.plan.plan import Drain
-from scaler.plan.recipes import replace_master
+from scaler.plan.recipes import remove_master, replace_master
 from scaler.steps.etcd.health import Reason, UnstableError
 
 if TYPE_CHECKING:
@@ -34,11 +34,11 @@ def prepare(
             f"{new.name} is a master already: {old} would be removed without a replacement",
             hint=f"scaler remove-master {old}; or name a host that is no master",
         )
+    # Once a lost master is removed, an earlier run may have begun to add the new one.
+    joining = () if is_master or (dead and leaving) else (new,)
+    found = removal.inspect(session, [old], group="masters", drain=drain, dead=dead, progress=progress, joining=joining)
     # The number of masters does not change, so an even number is allowed.
-    joining = () if is_master or dead else (new,)
-    removed = remove.plan_masters(
-        session, [old], drain=drain, allow_even=True, dead=dead, progress=progress, joining=joining
-    )
+    removed = remove_master.plan(session.cluster, found, drain=drain, allow_even=True)
     lost = leaving if dead else ()
     staying = removal.without(session, lost) if lost else session
     try:
@@ -51,7 +51,7 @@ def prepare(
         if leaving and not dead and (unhealthy or (cluster.settings.masters_are_nodes and not removed.seen[old].uid)):
             e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
         raise
-    return session.with_balancer_files(replace_master.plan(cluster, removed, added))
+    return session.with_balancers(replace_master.plan(cluster, removed, added))
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app.control_plane import balancer_checks
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.errors import GuardError, PreflightError, ScalerError
 from scaler.facts import boot
@@ -76,15 +77,21 @@ def inspect(
             unhealthy[name] = why
     # While an earlier run's host is down, the others are checked only when it is their turn.
     single = session.cluster.control_plane.keys()
-    serving = [h for h in hosts if h.name in single - unhealthy.keys()] if single.isdisjoint(rebooted) else []
-    context = session.context_for_planning(reboot.CHANGE) if serving else None
-    needed = {host.name: why for host in serving if context and (why := why_needed(context, host))}
+    serving = [host for host in hosts if host.name in single - unhealthy.keys()]
+    needed, warnings = {}, []
+    if serving:
+        # The load balancer of a host that is booting is not contacted now, and so is not left out of the run.
+        context = session.context_for_planning(reboot.CHANGE, dead=tuple(rebooted))
+        if any(host in (*session.cluster.masters, *session.cluster.loadbalancers) for host in serving):
+            warnings = balancer_checks.inspect(context)
+        if single.isdisjoint(rebooted):
+            needed = {host.name: why for host in serving if (why := why_needed(context, host))}
     if (unhealthy or needed) and not how.skip_unhealthy:
         hint = "repair that first, or leave these hosts out with scaler reboot --skip-unhealthy; nothing was changed"
         raise (PreflightError if unhealthy else GuardError)(_lines(unhealthy | needed), hint=hint)
     skipped = never | unhealthy | needed
     names = [host.name for host in hosts if host.name not in skipped]
-    warnings = [f"{name} is not rebooted: {why}" for name, why in skipped.items()]
+    warnings += [f"{name} is not rebooted: {why}" for name, why in skipped.items()]
     warnings += [text for name in names if name not in begun for text in _warnings(name, boots[name], state.node(name))]
     return Rebootable(names, begun - skipped.keys(), boot_ids, rebooted, warnings)
 

@@ -23,6 +23,11 @@ class Nginx(OnHosts):
     def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers in the configuration file, with the response of each to /readyz from this host."""
         host = host_of(balancer)
+        unit = clients.ssh.run(
+            host, ["systemctl", "show", "--property=Id,ActiveState,SubState,NRestarts", "nginx.service"]
+        )
+        if {"ActiveState=active", "ActiveState=reloading"}.isdisjoint(unit.out.split()):
+            raise StepError(f"{balancer.name}: nginx does not run", hint="systemctl status nginx there")
         result = clients.ssh.run(host, ["cat", self.configuration])
         if result.status != 0:
             raise StepError(f"{balancer.name}: {self.configuration} cannot be read: {result.err.strip()}")

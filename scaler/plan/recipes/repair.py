@@ -14,8 +14,9 @@ from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan, StepSpec
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
+    from scaler.errors import ScalerError
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.membership import MembershipRow
 
@@ -28,6 +29,31 @@ def difference(row: MembershipRow, cluster: Cluster) -> str:
     wanted = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
     differences = {"adds": wanted - set(row.hosts), "removes": set(row.hosts) - wanted}
     return " and ".join(f"{verb} {', '.join(sorted(names))}" for verb, names in differences.items() if names)
+
+
+def command(after: Plan, cluster: Cluster) -> str:
+    """Return the command that repairs the backends ``after`` a plan; it names a master that stays."""
+    leaving = {host.name for host in after.leaving}
+    staying = next(host.name for host in (*cluster.masters, *after.joining) if host.name not in leaving)
+    return f"scaler add-master {staying}"
+
+
+def balancer_advice(after: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, str]:
+    """Return what each load balancer needs that is ``down``, unless its host leaves."""
+    advice, shared = {}, {host.name for host in cluster.loadbalancers}
+    for name in sorted(down.keys() - {host.name for host in after.leaving}):
+        vip = ", and may take the VIP when it returns" if name in shared and cluster.settings.vip else ""
+        lost = "; if it is permanently lost, delete it from the group 'loadbalancers'" if name in shared else ""
+        advice[name] = (
+            f"its load balancer is left out: {down[name].with_hint.removeprefix(f'{name}: ')}; it keeps its "
+            f"backends{vip}; as soon as it runs again, update it: {command(after, cluster)}{lost}"
+        )
+    return advice
+
+
+def balancer_warnings(after: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> list[str]:
+    """Return the advice as warnings of a plan."""
+    return [f"{name}: {advice}" for name, advice in balancer_advice(after, cluster, down).items()]
 
 
 def plan(

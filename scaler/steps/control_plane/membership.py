@@ -9,7 +9,7 @@ from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import membership
-from scaler.steps.base import Irreversible
+from scaler.steps.base import Irreversible, without
 from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 
@@ -27,9 +27,9 @@ def inspect(
 ) -> MembershipTable:
     """Return the current membership as a table; hosts have the names that the inventory or this plan gives them.
 
-    Without ``everywhere``, load balancers on the workers are not queried; with it, unreachable ones are reported for
-    later. The backends of a load balancer are those that are up, or with ``configured`` all of them. ``removed`` hosts
-    are not queried, and are left out of the rows for the inventory.
+    Without ``everywhere``, load balancers on the workers are not queried. The backends of a load balancer are those
+    that are up, or with ``configured`` all but former masters. ``removed`` hosts are not queried, and are left out of
+    the rows for the inventory.
     """
     away = {host.name for host in removed}
     cluster, plan = context.cluster, context.plan
@@ -66,8 +66,13 @@ def _backends(
 ) -> list[MembershipRow]:
     if driver_of(context).everywhere and not everywhere:
         return []
+    # A load balancer that was down during a removal still has the former master, which is no member.
+    former = {host.address for host in without(context.cluster.standby, {host.name for host in context.plan.hosts})}
+    listed = by_address.keys() - (former if context.plan.hosts else set()) if configured else set()
     return [
-        membership.backends(name, (by_address.get(b.address, b.address) for b in backends if b.up or configured))
+        membership.backends(
+            name, (by_address.get(b.address, b.address) for b in backends if b.up or b.address in listed)
+        )
         for name, backends in read_backends(context, away).items()
     ]
 

@@ -17,7 +17,7 @@ from scaler.steps.base import failures_on, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_members
-from scaler.steps.load_balancers.backends import ca_of, reachable_balancers
+from scaler.steps.load_balancers.backends import ca_of, serving_balancers
 from scaler.steps.workers import send_ahead
 
 if TYPE_CHECKING:
@@ -92,7 +92,7 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
 def _must_be_reachable(context: StepContext, host: Host, new: Sequence[Host]) -> None:
     """Connect to it from each present and ``new`` master and each load balancer, except those on workers."""
     driver = lb.driver_for(context.cluster.settings.loadbalancer)
-    balancers = [] if driver.everywhere else [b.host for b in reachable_balancers(context) if b.host]
+    balancers = [] if driver.everywhere else [b.host for b in serving_balancers(context) if b.host]
     everyone = {each.name: each for each in (*context.masters, *new, *balancers) if each.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
     for other in everyone.values():

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.parallel import catch_error, run_each
+from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
+from scaler.steps.load_balancers.takeover import holds_vip, must_have_no_clients
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from scaler.drivers.lb import Backend, Balancer, BalancerClients, LoadBalancer, Play
     from scaler.model.inventory import Cluster, Host, Settings
@@ -60,8 +62,8 @@ def _with_new_masters(context: StepContext) -> Cluster:
 
 
 def reachable_balancers(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
-    """Return the load balancers that may be contacted: not those on hosts in ``away`` or on permanently lost hosts."""
-    excluded = {*away, *context.plan.dead}
+    """Return the load balancers that may be contacted: not those on hosts in ``away``, nor those known to be down."""
+    excluded = {*away, *context.plan.dead, *context.balancers_down}
     return [
         balancer
         for balancer in driver_of(context).balancers(_with_new_masters(context))
@@ -70,18 +72,60 @@ def reachable_balancers(context: StepContext, away: Collection[str] = ()) -> lis
 
 
 def read_backends(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
-    """Return the backends of each load balancer; if every worker has one, unreachable ones are reported for later."""
+    """Return the backends of each load balancer; those that are down are left out from now on."""
     driver, lb_clients = driver_of(context), clients(context)
-    queried = {balancer.name: balancer for balancer in reachable_balancers(context, {*context.later, *away})}
-    found = {}
-    for name, result in run_each(queried, lambda name: driver.serving(lb_clients, queried[name])).items():
-        if not isinstance(result, ScalerError):
-            found[name] = result
-        elif driver.everywhere and isinstance(result, UnreachableError):
-            context.postpone(name, result.message)
-        else:
-            raise result
-    return found
+    queried = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
+    results = run_each(queried, lambda name: driver.serving(lb_clients, queried[name]))
+    errors = {name: result for name, result in results.items() if isinstance(result, ScalerError)}
+    for name, error in errors.items():
+        if not _may_be_down(context, queried[name], error):
+            raise error
+    if errors:
+        leave_out(context, errors)
+    return {name: result for name, result in results.items() if not isinstance(result, ScalerError)}
+
+
+def _may_be_down(context: StepContext, balancer: Balancer, error: ScalerError) -> bool:
+    """Return whether ``balancer`` may be down; for the group ``loadbalancers``, ``leave_out`` checks the clients."""
+    if not isinstance(error, StepError):
+        return isinstance(error, UnreachableError)
+    probe = partial(driver_of(context).probe, clients(context), balancer)
+    return balancer.host in context.cluster.loadbalancers or bool(catch_error(probe))
+
+
+def serving_balancers(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
+    """Return the load balancers to change now; raises an error if one that is left out has clients again.
+
+    If every worker has one, they are not read again.
+    """
+    if not driver_of(context).everywhere and not context.plan.creates_cluster:
+        read_backends(context, away)
+        must_have_no_clients(context, context.balancers_down)
+    return reachable_balancers(context, away)
+
+
+def leave_out(context: StepContext, errors: Mapping[str, ScalerError]) -> None:
+    """Continue without the load balancers that have ``errors``; raises an error if clients depend on them."""
+    must_have_no_clients(context, {**context.balancers_down, **errors})
+    context.balancers_down.update(errors)
+
+
+@contextmanager
+def unless_down(context: StepContext, balancer: Balancer, *, reloads: bool = False) -> Iterator[None]:
+    """Ignore an error of the block if ``balancer`` is down by then, and leave the load balancer out.
+
+    If the block ``reloads`` it, only a lost host counts: a configuration that stops one would stop the next one too.
+    """
+    try:
+        yield
+    except ScalerError:
+        if balancer.host is None or context.plan.creates_cluster:
+            raise
+        if reloads and not isinstance(catch_error(partial(context.ssh.run, balancer.host, ["true"])), UnreachableError):
+            raise
+        others = {each.name for each in reachable_balancers(context, [balancer.name])}
+        if read_backends(context, others):
+            raise
 
 
 def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str]:
@@ -98,20 +142,28 @@ def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str
 
 def vip_holder_last(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:
     """Return the load balancers, the holder of the VIP last: errors in a change then show on a standby first."""
-    vip = context.cluster.settings.vip
-    if not vip:
+    if not context.cluster.settings.vip:
         return list(balancers)
-    return sorted(balancers, key=lambda b: b.host is not None and vip in interfaces(context.ssh, b.host))
+    holds = on_each([each.host for each in balancers if each.host], partial(holds_vip, context))
+    return sorted(balancers, key=lambda each: holds.get(each.name) is True)
 
 
 def _leaving_addresses(context: StepContext) -> set[str]:
     return {host.address for host in context.plan.leaving}
 
 
-def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host], down: Sequence[Host] = ()) -> None:
+def must_serve(
+    context: StepContext,
+    balancer: Balancer,
+    masters: Sequence[Host],
+    down: Sequence[Host] = (),
+    *,
+    enabled: Host | None = None,
+) -> None:
     """Wait until the load balancer's backends are exactly ``masters``, and the API answers through it.
 
     All must be up, except those known to be ``down``, and leaving ones: a broken API server is a reason to remove one.
+    If only one master was ``enabled``, the other backends may be stale.
     """
     driver, lb_clients = driver_of(context), clients(context)
     wanted = {master.address for master in masters}
@@ -120,10 +172,11 @@ def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]
     def problem() -> str:
         try:
             backends = driver.serving(lb_clients, balancer)
-            staying = [b for b in backends if b.address not in leaving]
+            staying = [b for b in backends if b.address in wanted - leaving]
             if failing := [f"{b.address} ({b.reason})" if b.reason else b.address for b in staying if not b.up]:
                 return f"down: {', '.join(failing)}"
-            if others := {backend.address for backend in backends} ^ wanted:
+            found = {backend.address for backend in backends}
+            if others := {enabled.address} - found if enabled else found ^ wanted:
                 return f"differs in {', '.join(sorted(others))}"
             return driver.probe(lb_clients, balancer)
         except ScalerError as e:
@@ -157,9 +210,13 @@ def out_of_service(context: StepContext, master: Host, down: Sequence[Host] = ()
             hint=e.hint,
         ) from e
     enable(context, list(aside.values()), master)
-    at_once = _at_once(driver_of(context))
-    results = run_each(aside, lambda name: must_serve(context, aside[name], context.masters, down), at_once=at_once)
-    for error in filter(None, results.values()):
+
+    def wait(name: str) -> None:
+        with unless_down(context, aside[name]):
+            must_serve(context, aside[name], context.masters, down, enabled=master)
+
+    serving = [name for name in aside if name not in context.balancers_down]
+    for error in filter(None, run_each(serving, wait, at_once=_at_once(driver_of(context))).values()):
         raise error
 
 
@@ -168,17 +225,17 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
 
     A disabled master gets no new connections. The result is empty if no load balancer has another backend. If only some
     have another one, if no other backend is up, or if a load balancer cannot be changed, ``master`` is enabled again
-    and StepError is raised. If every worker has a load balancer, an unreachable one is skipped: its own health checks
-    notice when the master is down.
+    and StepError is raised. A load balancer that is down is left out.
     """
-    driver = driver_of(context)
-    balancers = {balancer.name: balancer for balancer in reachable_balancers(context)}
-    results = run_each(balancers, lambda name: _disable(context, balancers[name], master), at_once=_at_once(driver))
+    balancers = {balancer.name: balancer for balancer in serving_balancers(context)}
+
+    def disable_in(name: str) -> bool | None:
+        with unless_down(context, balancers[name]):
+            return _disable(context, balancers[name], master)
+        return False
+
+    results = run_each(balancers, disable_in, at_once=_at_once(driver_of(context)))
     disabled = [balancers[name] for name, result in results.items() if result is True]
-    if driver.everywhere:
-        lost = {name: e.message for name, e in results.items() if isinstance(e, UnreachableError)}
-        context.later |= lost
-        results = {name: result for name, result in results.items() if name not in lost}
     refusals = [result.message for result in results.values() if isinstance(result, ScalerError)]
     refusals += [
         f"{master.name} is the only backend of {name}"
@@ -231,7 +288,8 @@ def enable(context: StepContext, balancers: Sequence[Balancer], master: Host) ->
     driver, lb_clients = driver_of(context), clients(context)
 
     def enable_in(name: str) -> None:
-        driver.enable(lb_clients, by_name[name], context.masters, master)
+        with unless_down(context, by_name[name]):
+            driver.enable(lb_clients, by_name[name], context.masters, master)
 
     results = run_each(by_name, enable_in, at_once=_at_once(driver))
     for result in results.values():

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import must_put
-from scaler.errors import ScalerError, StepError
+from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.parallel import run_each
 from scaler.steps.base import Irreversible, without
@@ -17,10 +17,13 @@ from scaler.steps.load_balancers.backends import (
     clients,
     describe_update,
     driver_of,
+    leave_out,
     must_answer,
     must_serve,
     reachable_balancers,
     read_backends,
+    serving_balancers,
+    unless_down,
     vip_holder_last,
 )
 
@@ -34,11 +37,10 @@ if TYPE_CHECKING:
 
 # If every worker has a load balancer, one is updated first, then batches of this fraction of them.
 BATCH = 0.1
-LATER = "its local load balancer was not updated"
 
 
 class ValidateLoadBalancers(Irreversible):
-    """Ensure that each load balancer is reachable, and its program accepts the configuration with the new master."""
+    """Ensure that the program of each load balancer that serves accepts the configuration with the new master."""
 
     title = "Validate load balancer configurations"
 
@@ -50,13 +52,13 @@ class ValidateLoadBalancers(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Validate on each one; if every worker has one, only on the first reachable, since all get the same."""
         driver = driver_of(context)
-        balancers = reachable_balancers(context)
+        balancers = serving_balancers(context)
         failures: Failures = {}
         for batch in [[one] for one in balancers] if driver.everywhere else [balancers]:
             failures = driver.validate(clients(context), batch, [*context.masters, *hosts])
             if not any(is_lost(why) for why in failures.values()) or not driver.everywhere:
                 break
-        if failures and not (driver.everywhere and all(is_lost(why) for why in failures.values())):
+        if not all(is_lost(why) for why in failures.values()):
             raise StepError("\n".join(f"{name}: {why}" for name, why in failures.items()))
         return {}
 
@@ -81,7 +83,7 @@ class UpdateLoadBalancers(Irreversible):
             set_backends(context, _outdated(context, context.masters), context.masters, [])
             return {}
         former = without(context.masters, {host.name for host in hosts})
-        set_backends(context, reachable_balancers(context), context.masters, former)
+        set_backends(context, serving_balancers(context), context.masters, former)
         return {}
 
 
@@ -104,8 +106,9 @@ def set_backends(
         for balancer in vip_holder_last(context, balancers):
             context.say(f"{balancer.name}: setting the backends to {', '.join(m.name for m in masters)}")
             updated.append(balancer)
-            must_put(driver, clients(context), balancer, masters)
-            must_serve(context, balancer, masters)
+            with unless_down(context, balancer, reloads=True):
+                must_put(driver, clients(context), balancer, masters)
+                must_serve(context, balancer, masters)
             must_answer(context)
     except ScalerError as e:
         raise StepError(e.message + _restore(context, updated, former), hint=e.hint) from e
@@ -134,9 +137,8 @@ def _set_in_batches(
     for batch in batches:
         context.say(f"{', '.join(b.name for b in batch)}: setting the backends to {', '.join(m.name for m in masters)}")
         failures = driver.put(clients(context), batch, masters)
-        away = {name: f"{LATER}: {why}" for name, why in failures.items() if is_lost(why)}
-        for name, why in away.items():
-            context.postpone(name, why)
+        away = {name: UnreachableError(why) for name, why in failures.items() if is_lost(why)}
+        leave_out(context, away)
         reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
         failures |= _not_serving(context, reloaded, masters)
         errors = [f"{name}: {why}" for name, why in failures.items() if name not in away]
@@ -169,7 +171,7 @@ class RemoveFromLoadBalancers:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
         away = {host.name for host in hosts}
         staying = without(context.masters, away)
-        set_backends(context, reachable_balancers(context, away), staying, context.masters)
+        set_backends(context, serving_balancers(context, away), staying, context.masters)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -182,6 +184,7 @@ class RemoveFromLoadBalancers:
         masters = [*without(context.masters, {host.name, *away}), host]
         # The load balancer on a leaving master was not updated, so it is usually right.
         own = {each.name for each in leaving}
+        read_backends(context, own)
         stayers = reachable_balancers(context, own)
         others = {balancer.name for balancer in stayers} | away
         set_backends(context, [*stayers, *_outdated(context, masters, others)], masters, [])

@@ -14,10 +14,11 @@ from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
-from scaler.gateways.ssh.addresses import interface_of, interfaces
+from scaler.gateways.ssh.addresses import interface_of
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import Irreversible, without
-from scaler.steps.load_balancers.backends import must_answer
+from scaler.steps.base import Irreversible
+from scaler.steps.load_balancers.backends import must_answer, serving_balancers
+from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
 from scaler.steps.units import start, stop
 
 if TYPE_CHECKING:
@@ -32,7 +33,6 @@ KEEPALIVED = "keepalived.service"
 SECONDS = 15.0
 # Keepalived with the highest priority takes the VIP once its checks have passed, after three advertisements.
 RETURN_SECONDS = 10.0
-LOOPBACK = "lo"
 NO_VIP = "There is nothing to do: the cluster has no VIP."
 
 # The host neither answers ARP requests for the VIP nor sends them from it (Linux, Documentation/networking/ip-sysctl).
@@ -141,8 +141,12 @@ class MoveVip:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop Keepalived, and verify that another load balancer has the VIP."""
         leaving = [host for host in hosts if shares_vip(context.cluster, host)]
+        if leaving:
+            serving_balancers(context)
         # The holder is the last, so that the VIP moves once and connections are forwarded to that host.
-        for host in sorted(leaving, key=lambda each: _holds_vip(context, each)):
+        for host in sorted(leaving, key=lambda each: holds_vip(context, each)):
+            if why := why_vip_stays(context, host):
+                raise StepError(f"the VIP cannot move from {host.name}: {why}")
             _start_forwarding(context, host, _staying_balancers(context, host))
             stop(context, host, KEEPALIVED)
             _must_have_moved(context, host)
@@ -155,14 +159,14 @@ class MoveVip:
             return
         others = _staying_balancers(context, host)
         _stop_forwarding(context, host, to=[host], on=others)
-        holds = on_each(others, lambda each: _holds_vip(context, each))
+        holds = on_each(others, lambda each: holds_vip(context, each))
         holder = next((each for each in others if holds[each.name] is True), None)
         try:
             # A host that loses the VIP can neither answer nor reset its open requests: their clients would wait.
             forwards = holder is not None and _start_forwarding(context, holder, [host])
             start(context, host, KEEPALIVED)
             if forwards:
-                wait_while(context.clock, lambda: not _holds_vip(context, host), timeout=RETURN_SECONDS, every=0.2)
+                wait_while(context.clock, lambda: not holds_vip(context, host), timeout=RETURN_SECONDS, every=0.2)
             must_answer(context)
         finally:
             # A run that was killed here may have left the VIP on any of them.
@@ -179,24 +183,25 @@ def shares_vip(cluster: Cluster, host: Host) -> bool:
 
 def _staying_balancers(context: StepContext, holder: Host) -> list[Host]:
     """Return the load balancers that may take the VIP over from ``holder``, and do not leave."""
-    plan = context.plan
-    away = {host.name for host in (holder, *plan.leaving)}
-    return without(plan.reachable(context.cluster.loadbalancers), away)
+    return other_balancers(context, holder.name, *(host.name for host in context.plan.leaving))
 
 
-def _holds_vip(context: StepContext, host: Host) -> bool:
-    return interfaces(context.ssh, host).get(context.cluster.settings.vip or "", LOOPBACK) != LOOPBACK
+def why_vip_stays(context: StepContext, host: Host) -> str:
+    """Return why no other load balancer can take the VIP from ``host``; empty if one can, or if it never has it."""
+    if not shares_vip(context.cluster, host) or _staying_balancers(context, host):
+        return ""
+    return "; ".join(["no other load balancer serves", *(e.message for e in context.balancers_down.values())])
 
 
 def _must_have_moved(context: StepContext, host: Host) -> None:
     vip = context.cluster.settings.vip or ""
-    others = without(context.plan.reachable(context.cluster.loadbalancers), {host.name})
+    others = other_balancers(context, host.name)
 
     def problem() -> str:
         try:
-            if _holds_vip(context, host):
+            if holds_vip(context, host):
                 return f"{host.name} still has it"
-            holders = [each.name for each in others if _holds_vip(context, each)]
+            holders = [each.name for each in others if holds_vip(context, each)]
         except ScalerError as e:
             return e.message or e.kind
         return "" if len(holders) == 1 else f"{', '.join(holders) or 'no load balancer'} has it"

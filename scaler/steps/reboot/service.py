@@ -12,7 +12,7 @@ from scaler.steps.base import Irreversible, without
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.etcd.health import TIMEOUT_SECONDS, converge, peer_url, refuse_removal
 from scaler.steps.load_balancers import backends
-from scaler.steps.load_balancers.vip import MOVE_VIP
+from scaler.steps.load_balancers.vip import MOVE_VIP, why_vip_stays
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -30,6 +30,8 @@ def _is_among(host: Host, group: Sequence[Host]) -> bool:
 
 def why_needed(context: StepContext, host: Host) -> str:
     """Return why etcd or the API cannot do without ``host`` now; empty if they can."""
+    if why := why_vip_stays(context, host):
+        return why
     if _is_among(host, context.cluster.etcd):
         state = context.etcd.inspect()
         voters, own = state.voting_members, state.at(peer_url(host))
@@ -107,6 +109,9 @@ class PutInService(Irreversible):
 
 def _put_back(context: StepContext, host: Host) -> str:
     """Enable ``host`` if it is ready; return what does not serve yet."""
+    # Its own load balancer was down for the reboot, and must serve again.
+    context.balancers_down.pop(host.name, None)
+    own = [each for each in backends.reachable_balancers(context) if each.name == host.name]
     if _is_among(host, context.cluster.etcd):
         state = context.etcd.inspect()
         if down := [m.called for m in state.voting_members if m.id not in state.healthy]:
@@ -118,7 +123,8 @@ def _put_back(context: StepContext, host: Host) -> str:
         served = backends.read_backends(context).items()
         if without_it := [name for name, all_ in served if not any(b.up and b.address == host.address for b in all_)]:
             return f"it is not up in the load balancer on {', '.join(without_it)}"
-    own = [each for each in backends.reachable_balancers(context) if each.name == host.name]
+    if error := context.balancers_down.get(host.name):
+        return error.message
     return "; ".join(filter(None, (backends.driver_of(context).probe(backends.clients(context), each) for each in own)))
 
 

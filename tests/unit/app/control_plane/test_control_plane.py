@@ -247,16 +247,6 @@ def test_the_load_balancers_of_an_adopted_cluster_are_never_replaced(tmp_path: P
     assert f"set loadbalancer: {instead}," in refused(plane).hint
 
 
-@pytest.mark.parametrize("harm", ["unreachable", "silent"])
-def test_a_load_balancer_that_cannot_be_queried_is_refused(plane: FakeControlPlane, harm: str) -> None:
-    if harm == "unreachable":
-        plane.fakes.ssh.machines["lb2"].unreachable = True
-        refused(plane, UnreachableError)
-    else:
-        plane.balancers["lb2"].runs = False
-        assert "lb2: HAProxy does not answer" in refused(plane, PreflightError).message
-
-
 def test_a_ready_node_whose_host_was_erased_is_refused(plane: FakeControlPlane) -> None:
     plane.fakes.kube.add_node("m2", address=M2.address)
     assert "its Node is still Ready, but no kubelet listens" in refused(plane).message

@@ -63,6 +63,8 @@ class Hosts:
                 )
             case ["ip", "-json", "address", "show"]:
                 return SshResult(0, json.dumps([{"ifname": "eth1", "addr_info": [{"local": host.address}]}]), "")
+            case ["systemctl", "show", _, "nginx.service"]:
+                return SshResult(0, "ActiveState=active\n", "")
             case ["systemctl", "reload", unit]:
                 self.reloaded.append((host.name, unit))
                 return SshResult(0, "", "")

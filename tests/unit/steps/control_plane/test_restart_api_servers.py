@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import StepError
+from scaler.gateways.ssh import SshResult
 from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS as STEP
 from scaler.steps.load_balancers import backends
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
@@ -101,8 +102,11 @@ def test_without_another_that_serves_nothing_is_restarted(plane: FakeControlPlan
 
 
 def test_if_one_balancer_cannot_disable_a_master_the_others_enable_it_again(plane: FakeControlPlane) -> None:
-    plane.balancers["lb2"].runs = False
-    with pytest.raises(StepError, match="lb2: HAProxy does not answer"):
+    denied = SshResult(0, "Permission denied", "")
+    plane.fakes.ssh.programs.insert(
+        0, lambda host, argv, _: denied if host.name == "lb2" and "state drain" in " ".join(argv) else None
+    )
+    with pytest.raises(StepError, match="lb2: HAProxy did not set"):
         STEP.apply(plane.context, [NEW])
     assert plane.balancers["lb1"].drained == set()
     assert plane.lists() == dict.fromkeys(["m1", "m2", "m3"], KNOWN[:1])
@@ -144,5 +148,5 @@ def test_a_local_balancer_that_is_not_reached_is_left_to_its_own_checks(tmp_path
     plane.fakes.ssh.machines["w2"].unreachable = True
     assert STEP.apply(plane.context, [NEW]) == {}
     assert plane.lists() == {"m1": KNOWN, "m2": KNOWN, "m3": KNOWN}
-    assert set(plane.context.later) == {"w2"}
+    assert set(plane.context.balancers_down) == {"w2"}
     assert [name for name, balancer in plane.balancers.items() if balancer.drained] == []

@@ -136,11 +136,11 @@ def test_local_balancers_are_queried_on_every_worker(local: FakeControlPlane) ->
 def test_a_worker_that_is_not_reached_is_for_later_and_no_difference(local: FakeControlPlane) -> None:
     local.fakes.ssh.machines["w2"].unreachable = True
     assert STEP.apply(local.context, []) == {}
-    assert set(local.context.later) == {"w2"}
+    assert set(local.context.balancers_down) == {"w2"}
 
 
 def test_what_is_left_for_later_is_not_queried(local: FakeControlPlane) -> None:
-    local.context.later["w2"] = "reported before"
+    local.context.balancers_down["w2"] = UnreachableError("reported before")
     local.balancers["w2"].servers = {}
     assert STEP.apply(local.context, []) == {}
 
@@ -149,7 +149,7 @@ def test_before_a_change_local_balancers_are_not_queried(local: FakeControlPlane
     local.fakes.ssh.machines["w2"].unreachable = True
     table = rows(membership.inspect(local.context, everywhere=False))
     assert not [title for title in table if title.startswith("backends")]
-    assert local.context.later == {}
+    assert local.context.balancers_down == {}
 
 
 def test_a_balancer_of_its_own_host_that_is_not_reached_is_an_error(plane: FakeControlPlane) -> None:

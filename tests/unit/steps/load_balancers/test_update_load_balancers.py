@@ -119,7 +119,7 @@ def test_an_unreachable_worker_is_left_for_later_and_the_others_continue(local: 
     lost = Lost(f"{UNREACHABLE}: Failed to connect")
     local.fakes.playbooks.fail = lambda _, host: lost if host == "w7" else ""
     assert STEP.apply(local.context, [M2]) == {}
-    assert local.context.later == {"w7": f"its local load balancer was not updated: {lost}"}
+    assert {name: e.message for name, e in local.context.balancers_down.items()} == {"w7": lost}
     assert [name for name, backends in servers(local).items() if backends != BOTH] == ["w7"]
 
 

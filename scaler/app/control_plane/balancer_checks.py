@@ -1,0 +1,87 @@
+"""Find out for a plan which load balancers are down or have stale backends, and whether it can run despite that."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from scaler.app.control_plane.balancer_files import changes_balancers
+from scaler.drivers.lb.on_hosts import WithSocket
+from scaler.errors import GuardError, PreflightError, StepError, UnreachableError
+from scaler.model.summaries import host_list
+from scaler.plan.recipes import repair
+from scaler.steps.load_balancers.backends import driver_of, read_backends
+from scaler.steps.load_balancers.vip import why_vip_stays
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import StepContext
+
+_SETS_BACKENDS = {"balancers_updated", "balancers_without"}
+
+
+@contextmanager
+def as_preflight_error() -> Iterator[None]:
+    """Report the StepError of a read that is shared with the steps as a PreflightError."""
+    try:
+        yield
+    except StepError as e:
+        raise PreflightError(e.message, hint=f"{e.hint or 'repair it first'}; nothing was changed") from e
+
+
+def explain_outage(context: StepContext) -> None:
+    """Raise an error that names the load balancers, if they are the reason why the API does not answer."""
+    if not driver_of(context).everywhere:
+        try:
+            read_backends(context)
+        except StepError as e:
+            raise UnreachableError(f"the API server does not answer: {e.message}", hint=e.hint) from e
+
+
+def uses_balancers(plan: Plan) -> bool:
+    """Return whether ``plan`` changes backends, or disables a master for new certificates."""
+    return changes_balancers(plan) or any(spec.step == "control_plane_certs_renewed" for spec in plan.steps)
+
+
+def inspect(context: StepContext) -> list[str]:
+    """Read the load balancers, and return the warnings for the plan; raises an error if its run would fail on one."""
+    plan, cluster = context.plan, context.cluster
+    with as_preflight_error():
+        stale = host_list(_with_stale_backends(context))
+    for host in plan.reachable(plan.leaving if plan.leaves == "masters" else ()):
+        if why := why_vip_stays(context, host):
+            raise GuardError(
+                f"{host.name} cannot be removed: {why}", hint="start another load balancer first; nothing was changed"
+            )
+    warnings = repair.balancer_warnings(plan, cluster, context.balancers_down)
+    if not stale:
+        return warnings
+    message = f"the backends of {stale} differ from the masters"
+    if any(spec.step in _SETS_BACKENDS for spec in plan.steps):
+        return [*warnings, f"{message}; this run updates them"]
+    update = f"update them: {repair.command(plan, cluster)}"
+    if plan.renewal:
+        return [*warnings, f"{message}; {update}"]
+    raise PreflightError(message, hint=f"{update}; or stop the load balancer on {stale}; nothing was changed")
+
+
+def inspect_for_rollback(context: StepContext) -> tuple[str, ...]:
+    """Return the warnings for the rollback of the run of ``context``."""
+    if uses_balancers(context.plan):
+        with as_preflight_error():
+            read_backends(context)
+    return tuple(repair.balancer_warnings(context.plan, context.cluster, context.balancers_down))
+
+
+def _with_stale_backends(context: StepContext) -> Iterator[str]:
+    plan = context.plan
+    changing = {host.address for host in (*plan.joining, *plan.leaving)}
+    masters = {host.address for host in context.cluster.masters} - changing
+    # The other drivers disable a master by deleting it, and add a missing one when they enable the masters.
+    lists_disabled = isinstance(driver_of(context), WithSocket)
+    for name, backends in read_backends(context).items():
+        found = {backend.address for backend in backends} - changing
+        if found - masters or (lists_disabled and masters - found):
+            yield name

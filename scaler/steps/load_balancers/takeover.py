@@ -1,0 +1,69 @@
+"""Check that other load balancers have taken over the clients of those that scaler cannot change.
+
+Otherwise these clients would be sent to masters that restart or leave.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler import assets
+from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.ssh import https, on_each
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.steps.base import without
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import StepContext
+
+# Keepalived needs two failed checks, or three missing advertisements, to move the VIP.
+SECONDS = 15.0
+LOOPBACK = "lo"
+
+
+def holds_vip(context: StepContext, host: Host) -> bool:
+    """Return whether new connections to the VIP arrive at ``host``."""
+    return interfaces(context.ssh, host).get(context.cluster.settings.vip or "", LOOPBACK) != LOOPBACK
+
+
+def other_balancers(context: StepContext, *names: str) -> list[Host]:
+    """Return the hosts of the group ``loadbalancers`` that are not known to be down, except ``names``."""
+    return without(context.plan.reachable(context.cluster.loadbalancers), {*names, *context.balancers_down})
+
+
+def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) -> None:
+    """Raise an error unless clients use other load balancers than those that are ``down``."""
+    hosts = [host for host in context.cluster.loadbalancers if host.name in down]
+    if not hosts or context.cluster.settings.balancer_on_each_node:
+        return
+    names, others = ", ".join(host.name for host in hosts), other_balancers(context, *down)
+    error = UnreachableError if any(isinstance(e, UnreachableError) for e in down.values()) else StepError
+    causes = "".join(f"\n{e.with_hint}" for e in down.values())
+    if not others:
+        raise error(
+            f"no load balancer can be changed:{causes}",
+            hint=f"repair {names}, or set up a new load balancer; see {assets.page('reference/load-balancers.md')}",
+        )
+    if why := wait_while(context.clock, lambda: _why_in_use(context, hosts, others), timeout=SECONDS, every=1.0):
+        keepalived = " while Keepalived runs on the others" if context.cluster.settings.vip else ""
+        raise error(
+            f"{names} cannot be left out of this change, since {why}; the last contact failed:{causes}",
+            hint=f"repair {names}, or power off {names}{keepalived}; then run the same command again",
+        )
+
+
+def _why_in_use(context: StepContext, hosts: Sequence[Host], others: Sequence[Host]) -> str:
+    settings = context.cluster.settings
+    if settings.vip:
+        moved = True in on_each(others, lambda other: holds_vip(context, other)).values()
+        return "" if moved else f"no other load balancer has the VIP {settings.vip}"
+    requests = [https.Request(address=host.address, port=settings.api_port) for host in hosts]
+    results = on_each(others, lambda other: https.send(context.ssh, other, requests, seconds=3)).values()
+    responses = [response for result in results if not isinstance(result, ScalerError) for response in result]
+    if not responses:
+        return "no other load balancer answers"
+    return f"the API answers at port {settings.api_port} there" if any(each.status for each in responses) else ""

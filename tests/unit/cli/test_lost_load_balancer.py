@@ -1,0 +1,276 @@
+"""Changes of the control plane while a load balancer is down, and its return."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import pytest
+import yaml
+
+from scaler.gateways.ansible.playbooks import Lost
+from scaler.gateways.ssh import SshResult
+from tests.fakes.certificates import CertifiedCluster
+from tests.fakes.control_plane import KEEPALIVED, FakeControlPlane
+from tests.fakes.reboots import FakeReboots
+from tests.messages import naming
+from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
+from tests.unit.cli.test_remove_master import power_off
+from tests.unit.engine.test_resume import KilledError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+    Build = Callable[..., FakeControlPlane]
+
+REPLACE, REPLACED = "replace-master m1 m4 --dead", {"m2", "m3", "m4"}
+
+
+@pytest.fixture
+def build(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Build:
+    def create(command: str = "", **more: Any) -> FakeControlPlane:
+        shape = {"masters": 3, "vip": True, "etcd": 3 * ("etcd" in command), **more}
+        new = "e4" if shape["etcd"] else "m4"
+        plane = CertifiedCluster(tmp_path, **shape) if "certs" in command else FakeControlPlane(tmp_path, new, **shape)
+        machines = plane.fakes.ssh.machines
+        plane.fakes.ssh.programs.insert(0, partial(nginx, plane))
+        plane.fakes.playbooks.fail = lambda _, name: Lost("no answer") if machines[name].unreachable else ""
+        if "reboot" in command:
+            FakeReboots(plane)
+        if "--dead" in command:
+            lose(plane, "m1")
+        return opened(plane, monkeypatch, tmp_path)
+
+    return create
+
+
+def nginx(plane: FakeControlPlane, host: Host, argv: list[str], stdin: str) -> SshResult | None:
+    """Answer for the unit and the file of an nginx, also one that scaler edits in place."""
+    if (balancer := plane.balancers.get(host.name)) is None:
+        return None
+    match argv:
+        case ["systemctl", "show", _, "nginx.service"] if not balancer.runs:
+            return SshResult(0, "Id=nginx.service\nActiveState=inactive\nSubState=dead\n", "")
+        case [_, "-", "balancer.read"]:
+            text = "".join(f"server {address}:6443;\n" for address in balancer.servers.values())
+            program = {"unit": "nginx.service", "files": {"/etc/lb.conf": text}, "check": [], "reload": "reload"}
+            return SshResult(0, json.dumps({"running": [program] * balancer.runs}), "")
+        case ["sh", "-ec", _, "replace", _, _, _, reload]:
+            numbers = re.findall(r"(?m)^server 10.0.0.(\d)", base64.b64decode(stdin).decode())
+            return SshResult(0, balancer.put({f"m{n}": f"10.0.0.{n}" for n in numbers}, check=not reload), "")
+        case [*_, path] if path.endswith(".before-removal"):
+            return SshResult(0, "", "")
+    return None
+
+
+def stop(plane: FakeControlPlane, name: str) -> None:
+    plane.balancers[name].runs = False
+    plane.holder = next((other for other, each in plane.balancers.items() if each.runs), name)
+
+
+def lose(plane: FakeControlPlane, name: str) -> None:
+    power_off(plane, name)
+    if name in plane.balancers:
+        stop(plane, name)
+
+
+def bring_back(plane: FakeControlPlane, name: str) -> None:
+    plane.fakes.ssh.machines[name].unreachable = False
+    plane.machines[name].units.add(KEEPALIVED)
+    plane.balancers[name].runs, plane.holder = True, name
+
+
+def run(command: str, code: int = 0) -> dict[str, Any]:
+    result = json.loads(invoke_cli(*command.split(), "--yes", "--output", "json").stdout)
+    assert result["exit_code"] == code, result.get("error")
+    return dict(result["error" if code else "data"])
+
+
+def follow(advice: str) -> None:
+    run(re.findall(r"scaler (add-master \w+)", advice)[0])
+
+
+def at(plane: FakeControlPlane, event: str, act: Callable[[], None]) -> None:
+    def listen() -> None:
+        if plane.events[-1].startswith(event):
+            plane.heard.clear()
+            act()
+
+    plane.heard.append(listen)
+
+
+def interrupt(plane: FakeControlPlane, event: str, command: str) -> None:
+    def kill() -> None:
+        raise KilledError
+
+    at(plane, event, kill)
+    with pytest.raises(KilledError):
+        run(command)
+    plane.fakes.clock.sleep(1)
+
+
+def served(plane: FakeControlPlane, name: str) -> set[str]:
+    return set(plane.balancers[name].servers) - plane.balancers[name].drained
+
+
+@pytest.mark.parametrize(
+    ("command", "fault", "shape"),
+    [
+        (REPLACE, lose, {}),
+        (REPLACE, stop, {}),
+        (REPLACE, lose, {"loadbalancer": "nginx", "vip": False}),
+        (REPLACE, stop, {"loadbalancer": "nginx"}),
+        (REPLACE, lose, {"loadbalancer": "existing"}),
+        (REPLACE, stop, {"loadbalancer": "existing"}),
+        ("replace-master m1 m4", lose, {}),
+        ("remove-master m1 --dead --allow-even", lose, {}),
+        ("remove-master m1 --allow-even", stop, {}),
+        ("add-master m4 --allow-even", lose, {}),
+        ("add-etcd e4 --allow-even", lose, {}),
+        ("remove-etcd e3 --allow-even", lose, {}),
+        ("certs renew m3 --all", lose, {}),
+        ("reboot m3", lose, {}),
+    ],
+)
+def test_a_change_leaves_it_out_and_the_advice_updates_it(
+    build: Build, command: str, fault: Callable[..., None], shape: dict[str, Any]
+) -> None:
+    plane = build(command, **shape)
+    fault(plane, "lb1")
+    data = run(command)
+    masters = set(plane.groups()["masters"])
+    assert f"lb1: {data['later']['lb1']}" in data["plan"]["warnings"]
+    assert (served(plane, "lb1"), served(plane, "lb2"), plane.outages) == ({"m1", "m2", "m3"}, masters, [])
+    bring_back(plane, "lb1")
+    follow(data["later"]["lb1"])
+    assert served(plane, "lb1") == masters
+
+
+def test_a_load_balancer_that_is_lost_for_good_is_deleted_from_the_inventory(build: Build) -> None:
+    plane = build(REPLACE)
+    lose(plane, "lb1")
+    assert run("remove-master m1 --dead --allow-even")["later"]["lb1"] == naming("'loadbalancers'")
+    inventory = yaml.safe_load((plane.directory / "hosts.yml").read_text())
+    del inventory["all"]["children"]["loadbalancers"]["hosts"]["lb1"]
+    (plane.directory / "hosts.yml").write_text(yaml.safe_dump(inventory))
+    assert (run("add-master m4")["later"], served(plane, "lb2")) == ({}, REPLACED)
+
+
+@pytest.mark.parametrize("vip", [True, False])
+@pytest.mark.parametrize("command", [REPLACE, "certs renew m3 --all", "reboot m3"])
+def test_one_with_clients_and_without_ssh_is_refused_until_it_is_off(build: Build, command: str, *, vip: bool) -> None:
+    plane = build(command, vip=vip)
+    plane.fakes.ssh.machines["lb1"].unreachable = True
+    assert run(command, 7)["hint"] == naming("lb1", "power")
+    assert plane.events == []
+    lose(plane, "lb1")
+    run(command)
+
+
+def test_a_standby_without_ssh_is_left_out(build: Build) -> None:
+    build(REPLACE).fakes.ssh.machines["lb2"].unreachable = True
+    assert "lb2" in run(REPLACE)["later"]
+
+
+@pytest.mark.parametrize("command", [REPLACE, "add-master m4 --allow-even"])
+def test_the_refusal_names_all_load_balancers_if_none_serves(build: Build, command: str) -> None:
+    plane = build(command)
+    lose(plane, "lb1")
+    lose(plane, "lb2")
+    assert run(command, 7)["hint"] == naming("lb1", "lb2")
+    assert plane.events == []
+
+
+@pytest.mark.parametrize(
+    "event", ["put lb2", "put lb1", "drain lb2 m2", "ready lb1 m2", "check lb2", "start m4", "put lb2 m2,m3,m4"]
+)
+def test_the_holder_of_the_vip_is_lost_during_the_run(build: Build, event: str) -> None:
+    plane = build(REPLACE)
+    at(plane, event, lambda: lose(plane, "lb1"))
+    assert "lb1" in run(REPLACE)["later"]
+    assert (served(plane, "lb2"), plane.outages) == (REPLACED, [])
+
+
+def test_a_configuration_that_stops_the_standby_does_not_reach_the_holder(build: Build) -> None:
+    plane = build(REPLACE)
+    at(plane, "put lb2", lambda: stop(plane, "lb2"))
+    run(REPLACE, 9)
+    assert plane.balancers["lb1"].reloads == 0
+
+
+@pytest.mark.parametrize(("event", "again"), [("put lb2", REPLACE), ("put lb2 m2,m3,m4", "runs resume")])
+def test_no_api_server_restarts_behind_one_that_returns_during_the_run(build: Build, event: str, again: str) -> None:
+    plane = build(REPLACE)
+    lose(plane, "lb1")
+    at(plane, event, lambda: bring_back(plane, "lb1"))
+    assert "lb1" in run_json(*REPLACE.split(), "--yes")["error"]["message"]
+    run(again)
+    assert (served(plane, "lb1"), served(plane, "lb2"), plane.outages) == (REPLACED, REPLACED, [])
+
+
+@pytest.mark.parametrize("way", ["resume", "rollback"])
+@pytest.mark.parametrize(
+    ("command", "event"),
+    [
+        ("add-master m4 --allow-even", "check lb2"),
+        ("remove-master m3 --allow-even", "put lb1"),
+        ("certs renew m3 --all", "ready lb1"),
+    ],
+)
+def test_an_interrupted_run_ends_without_it(build: Build, command: str, event: str, way: str) -> None:
+    plane = build(command)
+    interrupt(plane, event, command)
+    lose(plane, "lb1")
+    [unfinished] = json.loads(invoke_cli("runs", "list", "--output", "json").stdout)["data"]["runs"]
+    data = run(f"runs {way} {unfinished['run']}")
+    assert f"lb1: {data['later']['lb1']}" in data["plan"]["warnings"]
+    assert served(plane, "lb2") == set(plane.groups()["masters"])
+
+
+def test_stale_backends_are_shown_and_refuse_a_reboot(build: Build) -> None:
+    plane = build(REPLACE)
+    lose(plane, "lb1")
+    FakeReboots(plane)
+    run(REPLACE)
+    bring_back(plane, "lb1")
+    problems = [each for each in run_json("status")["data"]["problems"] if "lb1" in each["message"]]
+    assert {each["next"] for each in problems} == {"repair it: scaler add-master m4 --cluster prod"}
+    follow(run("reboot m3", 4)["hint"])
+    run("reboot m3")
+
+
+def test_stale_backends_do_not_block_a_renewal(build: Build) -> None:
+    plane = build("certs")
+    plane.balancers["lb1"].servers["m9"] = "10.0.0.9"
+    [warning] = run("certs renew m3 --all")["plan"]["warnings"]
+    follow(warning)
+    assert served(plane, "lb1") == {"m1", "m2", "m3"}
+
+
+def test_certificates_are_renewed_without_the_load_balancer_of_a_lost_master(build: Build) -> None:
+    plane = build("certs", on_masters=True)
+    lose(plane, "m1")
+    assert run("certs renew m3 --all")["later"]["m1"] == naming("scaler add-master")
+
+
+@pytest.mark.parametrize("command", ["reboot m3", "remove-master m3 --allow-even"])
+def test_the_last_load_balancer_that_serves_stays(build: Build, command: str) -> None:
+    plane = build(command, on_masters=True)
+    stop(plane, "m1")
+    stop(plane, "m2")
+    assert run(command, 5)["message"] == naming("m3", "m1", "m2")
+    assert plane.events == []
+
+
+@pytest.mark.parametrize(("driver", "fault"), [("haproxy", lose), ("local", lose), ("local", stop)])
+def test_a_worker_that_is_down_does_not_block_a_repair(build: Build, driver: str, fault: Callable[..., None]) -> None:
+    plane = build(REPLACE, workers=2, vip=False, loadbalancer=driver, balancers=int(driver != "local"))
+    fault(plane, "w1")
+    assert ("scaler add-master m2" in run(REPLACE)["later"].get("w1", "")) == (driver == "local")
+    assert set(plane.groups()["masters"]) == REPLACED
