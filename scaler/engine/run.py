@@ -120,6 +120,7 @@ class Engine:
                     raise AbortedError(f"stopped before {host.name}, in run {self._run}")
                 self._check_clock()
                 self._undo(host)
+        self._context.finish()
         self._failed = dict(self._left)
         return self._finish(tuple(host.name for host in plan.hosts if host.name not in self._left))
 

@@ -111,9 +111,10 @@ def _plan(
     )
     broken, without_api = _diagnose(session, selection, changed) if changed or selection.left else ([], False)
     warnings = [*_left_warnings(renewal), *_outage_warnings(cluster, renewal, broken), *runtimes.values()]
-    return renew_certificates.plan(
+    plan = renew_certificates.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
+    return session.with_balancers(plan)
 
 
 def _unusable_hosts(cluster: Cluster, read: Survey) -> dict[str, str]:

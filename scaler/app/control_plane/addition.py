@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks, preflight
 from scaler.app.control_plane import balancer_checks, parity
+from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
@@ -46,6 +47,7 @@ class ClusterSnapshot(NamedTuple):
     findings: tuple[Finding, ...]
 
 
+@with_down_host_hints
 def inspect(
     session: Session,
     hosts: Sequence[Host],

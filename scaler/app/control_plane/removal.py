@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from scaler import assets
 from scaler.app import addresses, networks
 from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint
+from scaler.app.control_plane.down_hosts import with_down_host_hints
 from scaler.app.leaving_hosts import (
     must_be_lost,
     must_be_same,
@@ -55,6 +56,7 @@ RESTORE = (
 )
 
 
+@with_down_host_hints
 def inspect(
     session: Session,
     names: Sequence[str],

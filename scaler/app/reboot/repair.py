@@ -143,7 +143,8 @@ def _unhealthy(session: Session, state: ClusterState, how: RepairOptions) -> lis
         raise GuardError(
             f"{len(unexplained)} of {len(workers)} workers are not Ready, and the limit is {how.max_unhealthy}: "
             + host_list(unexplained),
-            hint="look for a common cause, such as the network or the API: scaler status",
+            hint="look for a common cause, such as the network or the API: scaler status; "
+            f"if there is none, use --max-unhealthy {len(unexplained)}",
         )
     return unhealthy
 

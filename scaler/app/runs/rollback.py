@@ -9,6 +9,7 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app.control_plane import balancer_checks
 from scaler.app.runs import copies
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
@@ -116,6 +117,7 @@ def prepare(
         joins=intended.joins,
         dead=intended.dead,
         rolls_back=run.name,
+        warnings=balancer_checks.inspect_for_rollback(context),
     )
     return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before)
 

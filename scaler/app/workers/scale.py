@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import preflight
+from scaler.app.leaving_hosts import SilentHostError
 from scaler.app.workers import add as add_node
 from scaler.app.workers import remove as remove_node
 from scaler.engine.pod_evictions import read_workload
@@ -66,7 +67,12 @@ def prepare(
     if size > before:
         return _plan_growth(session, state, sizing, how, progress)
     if size < before:
-        return _plan_shrink(session, state, sizing, how, progress)
+        try:
+            return _plan_shrink(session, state, sizing, how, progress)
+        except SilentHostError as e:
+            # scale has no option --dead.
+            e.hint = f"bring {e.name} back, or if it is permanently lost: scaler remove-node {e.name} --dead"
+            raise
     return Plan(
         change="add-node",
         cluster=cluster.name,

@@ -190,6 +190,7 @@ def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool
         _print([f"  {_names(names, verbose=verbose)}: roll back {titles}"])
     kept = by_host((name, f"host {name} is not changed: {why}") for name, why in prepared.keeps.items())
     _print((f"  {line}" for line in shown(kept, verbose=verbose).splitlines()), "yellow")
+    _print((f"warning: {each}" for each in prepared.plan.warnings), "yellow")
     if isinstance(plan := prepared.of.plan, Plan):
         changed = {step for undone in hosts for step in undone} - {"etcd_lists_rolled"}
         specs = [spec for spec in plan.steps if spec.step in changed and has_undo([spec.step])]

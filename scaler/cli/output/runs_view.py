@@ -12,7 +12,7 @@ from scaler.errors import PartialError, ScalerError, StepError
 from scaler.model.summaries import by_host, host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.app.runs.abandon import Abandonment
     from scaler.app.runs.rollback import PreparedRollback
@@ -154,6 +154,7 @@ def rollback_data(prepared: PreparedRollback, outcome: Outcome | None) -> dict[s
         "rolls_back": prepared.of.name,
         "taken_back": list(outcome.succeeded) if outcome else [],
         "left": dict(outcome.left if outcome else prepared.keeps),
+        "later": outcome.later if outcome else {},
         "waiting": [] if outcome else [host.name for host in prepared.rolled_back],
         "changed": bool(outcome and outcome.succeeded),
     }
@@ -177,6 +178,12 @@ def show_rolled_back(outcome: Outcome | None) -> None:
     if outcome:
         console = out()
         console.print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
+        _show_later(outcome.later)
+
+
+def _show_later(later: Mapping[str, str]) -> None:
+    for name, what in later.items():
+        paragraph(out(), f"later: {name}: {what}", "yellow")
 
 
 def show_abandonment(prepared: Abandonment) -> None:
@@ -184,8 +191,7 @@ def show_abandonment(prepared: Abandonment) -> None:
     run, console = prepared.of, out()
     console.print(f"Plan: give up run {run.name} ({run.change}) on cluster {prepared.plan.cluster}", style="bold")
     console.print("No host is changed. The run can then be neither resumed nor rolled back, and blocks no job.")
-    for name, what in prepared.later.items():
-        paragraph(console, f"later: {name}: {what}", "yellow")
+    _show_later(prepared.later)
 
 
 def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str, Any]:
@@ -195,7 +201,6 @@ def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str
         "abandons": prepared.of.name,
         "later": prepared.later,
         "changed": outcome is not None,
-        "warnings": [],
     }
 
 

@@ -37,6 +37,10 @@ class PoolNodesVerified:
         name = hosts[0].name
         old = context.plan.wants.verify.before if context.plan.wants.verify else ()
         chosen = {node.name: node for node in _nodes_by_machine(context).values() if node.metadata.uid not in old}
+        if not _tests_all(context.plan):
+            # An old node that is still not Ready must not fail the growth, or be terminated by its rollback.
+            earlier = set((context.plan.wants.there or {}).values())
+            chosen = {key: node for key, node in chosen.items() if node.ready or node.metadata.uid not in earlier}
         if not chosen:
             return {}
         all_nodes = kube.nodes(context.kube)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import counted, without_stopped
+from scaler.cloud.machines import counted, nodes_of, without_stopped
 from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
 from scaler.errors import PartialError, StillGoingError
@@ -51,11 +51,13 @@ class PoolNodesReady(Irreversible):
         finally:
             # Count the nodes that have joined by now, also after an error or a timeout.
             poller.report_nodes()
-        if len(poller.ready) >= size:
+        for node in poller.broken:
+            context.warn(f"{what}: its old node {node.name} is not Ready: scaler replace-node {node.name}")
+        if len(poller.ready) + len(poller.broken) >= size:
             return {}
         message = f"pool {name}: requested {size}, got {len(poller.ready)}{poller.why_missing()}"
         error = error_of(context.progress.cause)(message, **base.operation_ids(context.operation))
-        if len(poller.ready) <= (context.plan.wants.before or 0):
+        if len(poller.ready) + len(poller.broken) <= (context.plan.wants.before or 0):
             raise error
         untested = " and were not tested" if context.plan.wants.verify else ""
         raise PartialError(error.message, hint=f"the new nodes stay{untested}; wait for the rest: scaler runs resume")
@@ -67,6 +69,8 @@ class _PoolPoller:
     def __init__(self, context: CloudContext, pool: Pool) -> None:
         self._context, self._pool = context, pool
         self.ready: list[Instance] = []
+        # The nodes that the pool had before it grew and that are not Ready: they are not waited for.
+        self.broken: list[Node] = []
         self._instances: tuple[Instance, ...] = ()
         self._nodes: list[Node] = []
         self._has_state = False
@@ -83,16 +87,20 @@ class _PoolPoller:
         self._has_state = True
         running = self._in_state("running")
         self.ready = [each for each in running if any(node.ready and _runs_on(each, node) for node in self._nodes)]
+        earlier = context.plan.wants.there or {}
+        old_uids = set(earlier.values()) if len(earlier) < size else set()
+        self.broken = [n for n in nodes_of(running, self._nodes).values() if not n.ready and n.metadata.uid in old_uids]
+        settled = len(self.ready) + len(self.broken)
         context.say(f"{len(self.ready)} of {size} Ready")
         if self._in_state("starting") or self._in_state("leaving"):
             return True
-        if len(self.ready) == len(running) >= size:
+        if settled == len(running) >= size:
             return False
         # The cloud reported that it gave up, or lists the machines that it gave up on.
         given_up = (
             context.progress.state in {"partial", "failed"} or len(running) + len(self._in_state("failed")) >= size
         )
-        return not given_up or len(self.ready) != len(running)
+        return not given_up or settled != len(running)
 
     def report_nodes(self) -> None:
         """Report which nodes joined and left, as of the last poll; a machine that is leaving is still there."""

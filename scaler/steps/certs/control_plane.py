@@ -14,7 +14,7 @@ from scaler.steps.certs import files
 from scaler.steps.certs.services import APISERVER, ETCD, Restarts
 from scaler.steps.control_plane.api_servers import is_ready, must_be_ready
 from scaler.steps.etcd.health import converge
-from scaler.steps.load_balancers.backends import enable_if_ready, out_of_service
+from scaler.steps.load_balancers.backends import enable_if_ready, out_of_service, read_backends
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -65,7 +65,7 @@ def _restart_in_turn(context: StepContext, host: Host, *, interrupted: bool) -> 
         enable_if_ready(context, ())
     healthy = _must_spare_member(context, host) if ETCD in restarts.pending and not restarts.is_down(ETCD) else 0
     if master and {ETCD, APISERVER} & set(restarts.pending):
-        down = without(context.masters, {host.name, *_ready(context)})
+        down = without(context.masters, {host.name, *_serving(context)})
         with out_of_service(context, host, down):
             _restart_member(context, host, restarts, healthy)
             restarts.restart([APISERVER])
@@ -75,6 +75,12 @@ def _restart_in_turn(context: StepContext, host: Host, *, interrupted: bool) -> 
     _restart_member(context, host, restarts, healthy)
     restarts.restart(restarts.pending)
     restarts.verify()
+
+
+def _serving(context: StepContext) -> set[str]:
+    """Return the ready masters, except those that a person or an unfinished run has disabled in a load balancer."""
+    unused = {each.address for backends in read_backends(context).values() for each in backends if not each.up}
+    return _ready(context) - {master.name for master in context.masters if master.address in unused}
 
 
 def _ready(context: StepContext) -> set[str]:
