@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 _READS = re.compile(
     r"(cat|ls|test|true|journalctl|systemctl (show|cat)|ip -json address show)\b.*"
     r"|\S+ - (\w+\.read\w*|https\.send|running\.commands|boot\.current)"
-    r"|\S+ -c .*AF_UNIX.* show stat \S+",
+    r"|\S+ -c .*AF_UNIX.* show stat \S+|sh -c test .*getsebool.*",
     re.DOTALL,
 )
 

@@ -69,8 +69,8 @@ def _note(each: ClusterCertificate, *, served: bool) -> str:
     return "CA" if each.kind == "ca" else "served" if served else ""
 
 
-def show_plan(plan: Plan, renewal: Renewal, steps: Iterable[str] | None) -> None:
-    """Print what a renewal does; with ``steps``, these in place of the phases, and each certificate."""
+def show_plan(plan: Plan, renewal: Renewal, steps: Iterable[str] | None, balancers: Iterable[str]) -> None:
+    """Print what a renewal does, also to ``balancers``; with ``steps``, each step and each certificate."""
     console, verbose = out(), steps is not None
     named = {*renewal.away, *renewal.runtime_restarts, *(each.host for each in renewal.left)}
     warnings = shown(by_named_host((f"warning: {each}" for each in plan.warnings), named), verbose=verbose)
@@ -83,7 +83,7 @@ def show_plan(plan: Plan, renewal: Renewal, steps: Iterable[str] | None) -> None
             paragraph(console, line)
     for line in warnings.splitlines():
         paragraph(console, line, "yellow")
-    for line in [] if plan.empty else [*(steps or _phases(plan)), *_effects(plan, renewal, verbose=verbose)]:
+    for line in [] if plan.empty else [*(steps or _phases(plan)), *_effects(plan, renewal, balancers, verbose=verbose)]:
         paragraph(console, line)
 
 
@@ -110,12 +110,13 @@ def _phases(plan: Plan) -> Iterator[str]:
         yield f"{number:3}. " + _PHASES[step].format(hosts=shown(host_list(hosts[step])))
 
 
-def _effects(plan: Plan, renewal: Renewal, *, verbose: bool) -> Iterator[str]:
+def _effects(plan: Plan, renewal: Renewal, balancers: Iterable[str], *, verbose: bool) -> Iterator[str]:
     hosts = dict[tuple[str, ...], list[str]]()
     for name, services in renewal.restarts.items():
         hosts.setdefault(services, []).append(name)
     yield from ["Restarts:"] if hosts else []
     yield from (f"  {shown(host_list(names), verbose=verbose)}: {', '.join(each)}" for each, names in hosts.items())
+    yield from (f"Load balancers: {line}" for line in balancers)
     yield f"Not changed: {plan.untouched}"
     recovers = any(spec.step == "control_plane_recovered" for spec in plan.steps)
     yield "Rollback: " + (

@@ -142,7 +142,8 @@ _PHASE_OF = {step: phase for phase, words in PHASES.items() for step in words}
 def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
     """Print ``plan`` to standard output; with ``verbose``, each step in place of the phases, and every host."""
     if isinstance(plan, Plan) and plan.renewal and isinstance(cluster, Cluster):
-        certs_view.show_plan(plan, plan.renewal, _steps(plan, cluster) if verbose else None)
+        others = list(_changes(plan, plan.steps, cluster, verbose=verbose))
+        certs_view.show_plan(plan, plan.renewal, _steps(plan, cluster) if verbose else None, others)
         return
     console, planned = out(), {host.name for host in plan.hosts}
     state = "absent" if plan.leaves else "prefetched" if plan.change == "prefetch" else "there"
@@ -413,10 +414,14 @@ def _control_plane_changes(
     settings, driver = cluster.settings, lb.driver_for(cluster.settings.loadbalancer)
     leaving = {host.name for host in plan.leaving}
     staying = [master.name for master in cluster.masters if master.name not in leaving]
+    balancers = [each.name for each in driver.balancers(cluster) if each.name not in plan.dead]
+    restarted = {*hosts_of.get("hosts_out_of_service", ()), *hosts_of.get("control_plane_certs_renewed", ())}
     if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and not _adds_etcd(plan)):
         files = ", ".join(plan.balancer_files) or driver.configuration
         change = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
-        yield [each.name for each in driver.balancers(cluster) if each.name not in plan.dead], change
+        yield balancers, change
+    elif "etcd_lists_rolled" in hosts_of or not restarted.isdisjoint(staying):
+        yield balancers, "disable a master as a backend while it restarts"
     if "etcd_lists_rolled" in hosts_of:
         changes_etcd = "etcd" in {plan.makes, plan.leaves} or (cluster.own_etcd and (plan.makes or plan.leaves))
         times = f" ({count} times)" if (count := sum(s.step == "etcd_lists_rolled" for s in plan.steps)) > 1 else ""
@@ -428,6 +433,7 @@ def _control_plane_changes(
         moving = (*hosts_of.get("vip_moved", ()), *hosts_of.get("hosts_out_of_service", ()))
         holders = [host.name for host in cluster.loadbalancers if host.name in moving]
         yield holders, f"stop Keepalived; VIP {settings.vip} moves to another load balancer"
+        yield [name for name in balancers if holders and name not in holders], "take over the VIP and its connections"
     for move in plan.endpoint_moves if "endpoint_moved" in hosts_of else ():
         yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
 
