@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
 _READS = re.compile(
-    r"(cat|ls|test|true|journalctl|systemctl (show|cat)|ip -json address show)\b.*"
+    r"(cat|date|ls|test|true|journalctl|systemctl (show|cat)|ip -json address show)\b.*"
     r"|\S+ - (\w+\.read\w*|https\.send|running\.commands|boot\.current)"
     r"|\S+ -c .*AF_UNIX.* show stat \S+|sh -c test .*getsebool.*",
     re.DOTALL,
@@ -102,6 +102,9 @@ class NamedHosts:
         def watching(*args: Any, **options: Any) -> Any:
             if self._running:
                 for name in set(changed(*args, **options)).difference(*self._running):
+                    # A plan cannot name machines that a cloud creates or chooses. It names their pool: web for web-3.
+                    if any(name.rpartition("-")[0] in named for named in self._running):
+                        continue
                     self.violations.setdefault(
                         name, f"{way.__qualname__}{[a for a in args if isinstance(a, str | list)]}"
                     )

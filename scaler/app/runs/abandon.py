@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.session import Session
-from scaler.engine import history
+from scaler.engine import history, same_cluster
 from scaler.engine.runner import new_run_id
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes
@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
 
-_NOUNS = {"workers": "node", "masters": "master", "etcd": "etcd"}
+_ADD = {"workers": "add-node", "masters": "add-master", "etcd": "add-etcd"}
+_REMOVE = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
 
 
 class Abandonment(NamedTuple):
@@ -62,6 +63,7 @@ def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
             change=history.ABANDON, cluster=session.name, hosts=(), steps=(), wants=Wants(), resumes=run.name
         )
         later = dict.fromkeys(busy, "sizes and autoscaling limits stay as the run left them: scaler pool list")
+    same_cluster.must_match(session.cluster, plan)
     for name in cordoned:
         uncordon = f"its node stays cordoned; once it works: scaler kubectl -- uncordon {name}"
         later[name] = "; ".join(filter(None, [uncordon, later.get(name)]))
@@ -87,7 +89,7 @@ def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collecti
     new = [host for host in plan.joining if plan.makes != "workers" and host.name in busy and host.name not in listed]
     for member in session.etcd.members() if new else ():
         for host in (host for host in new if peer_url(host) in member.peer_urls):
-            group, remove = session.cluster.group_name(plan.makes), f"scaler remove-{_NOUNS[plan.makes]} {host.name}"
+            group, remove = session.cluster.group_name(plan.makes), f"scaler {_REMOVE[plan.makes]} {host.name}"
             lost = f"; if the host is lost, put it under '{group}' in the inventory, then run: {remove} --dead"
             raise GuardError(
                 f"run {run.name} cannot be given up: {host.name} is a member of etcd, but not in the inventory",
@@ -106,7 +108,7 @@ def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> str:
         return f"if the host is lost: scaler replace-node {name} --dead"
     if plan.removes(host):
         dead = " --dead" if name in plan.dead else ""
-        return f"its removal is incomplete; to finish it: scaler remove-{_NOUNS[plan.leaves]} {name}{dead}"
+        return f"its removal is incomplete; to finish it: scaler {_REMOVE[plan.leaves]} {name}{dead}"
     given = name if name in cluster.hosts() else f"{host.connection.address} --name {name}"
-    command = "scaler init" if plan.creates_cluster else f"scaler add-{_NOUNS[plan.makes]} {given}"
+    command = "scaler init" if plan.creates_cluster else f"scaler {_ADD[plan.makes]} {given}"
     return f"its join is incomplete; to finish it: {command}"
