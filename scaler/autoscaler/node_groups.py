@@ -102,22 +102,18 @@ def target(snapshot: GroupSnapshot, state: State, group: str) -> int:
     return sum(instance.state != "deleting" for instance in instances(snapshot, state, group))
 
 
-def group_of(snapshot: GroupSnapshot, state: State, node: NodeReference) -> str:
-    """Return the group of a Node or machine, or an empty string if it is in none."""
-    for group in groups(snapshot):
-        if _find(instances(snapshot, state, group), node):
-            return group
-    return ""
+class InstanceIndex:
+    """The machines of the groups ``names``, to find each one without a search."""
 
+    def __init__(self, snapshot: GroupSnapshot, state: State, names: Iterable[str]) -> None:
+        found = [(group, each) for group in names for each in instances(snapshot, state, group)]
+        self._by_id = {each.id: (group, each) for group, each in found}
+        self._by_host = {each.host: (group, each) for group, each in found}
 
-def _find(among: Iterable[GroupInstance], node: NodeReference) -> GroupInstance | None:
-    """Find a machine by ID, or by name if the Node has no ID. So a Node with the same name elsewhere does not match."""
-    for instance in among:
-        if instance.id in {node.id, node.name}:
-            return instance
-        if node.name == instance.host and not node.id:
-            return instance
-    return None
+    def find(self, node: NodeReference) -> tuple[str, GroupInstance | None]:
+        """Return the group and the machine by ID, or by name if the Node has no ID: a namesake does not match."""
+        by_host = None if node.id else self._by_host.get(node.name)
+        return self._by_id.get(node.id) or self._by_id.get(node.name) or by_host or ("", None)
 
 
 def increase(snapshot: GroupSnapshot, state: State, group: str, delta: int, now: datetime) -> State:
@@ -198,8 +194,9 @@ def delete(snapshot: GroupSnapshot, state: State, group: str, nodes: Sequence[No
     If one of them cannot be removed, none is, and CallRefusedError has the reason.
     """
     among, leaving = instances(snapshot, state, group), []
+    index = InstanceIndex(snapshot, state, [group])
     for each in nodes:
-        instance = _find(among, each)
+        _, instance = index.find(each)
         if instance is None:
             raise CallRefusedError("INVALID_ARGUMENT", f"{each.name or each.id} is not a machine of group {group}")
         if instance.state != "deleting" and instance not in leaving:

@@ -9,7 +9,8 @@ from scaler.app.session import read_cluster
 from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import GroupSnapshot
 from scaler.gateways import kube
-from scaler.gateways.kube import Kube, resources
+from scaler.gateways.kube import JsonObject, Kube, endpoint, resources
+from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -33,17 +34,24 @@ class Poller:
         # Empty, so that the first poll reads the inventory again: it may have changed since the caller read it.
         self._stamp: Stamp = ()
         self._cluster = cluster
+        endpoint.pin_cluster(cluster)
         self._kube = Kube.connect(cluster.settings.admin_kubeconfig)
+        # Whether each Node was cordoned when it was last seen without the autoscaler's taint.
+        self._cordoned: dict[str, bool] = {}
 
     def untaint(self, hosts: Sequence[str]) -> None:
-        """Remove the autoscaler's taint from Nodes that stay: with it, they get no pods and count as deleted."""
+        """Remove the autoscaler's taint and cordon from Nodes that stay: they get no pods, and count as deleted."""
         for node in self._kube.get(resources.NODES, hosts) if hosts else ():
-            metadata, taints = node["metadata"], node["spec"].get("taints", [])
-            kept = [taint for taint in taints if taint["key"] != TO_BE_DELETED]
-            if kept != taints:
-                # The patch replaces the whole list, so it must fail if the Node was changed since it was read.
-                changes = {"metadata": {"resourceVersion": metadata["resourceVersion"]}, "spec": {"taints": kept}}
-                self._kube.patch(resources.NODES, metadata["name"], changes)
+            self._kube.untaint(node, TO_BE_DELETED, uncordon=not self._keeps_cordon(node["metadata"]))
+
+    def _keeps_cordon(self, metadata: JsonObject) -> bool:
+        """Return whether the cordon is not the autoscaler's; after a restart, only the field's manager shows that."""
+        by_others = any(
+            "f:unschedulable" in each.get("fieldsV1", {}).get("f:spec", {})
+            and "autoscaler" not in each.get("manager", "")
+            for each in metadata.get("managedFields", ())
+        )
+        return LEAVING_ANNOTATION in metadata.get("annotations", {}) or self._cordoned.get(metadata["name"], by_others)
 
     def inspect(self) -> GroupSnapshot:
         """Return a new snapshot.
@@ -54,9 +62,13 @@ class Poller:
         stamp = _stamp(self._cluster.directory)
         if stamp != self._stamp:
             self._cluster = read_cluster(self._name)
+            endpoint.pin_cluster(self._cluster)
             self._kube = Kube.connect(self._cluster.settings.admin_kubeconfig)
             self._stamp = stamp
         snapshot = GroupSnapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
+        for node in snapshot.nodes:
+            if all(taint.key != TO_BE_DELETED for taint in node.spec.taints):
+                self._cordoned[node.name] = node.spec.unschedulable
         missing = node_groups.missing_ids(snapshot)
         if not missing:
             return snapshot

@@ -32,6 +32,7 @@ class ProviderService:
         self._groups = groups
         self._clock = clock
         self._wake = wake
+        self._lookup: _GroupLookup | None = None
 
     def NodeGroups(self, _: Message) -> Message:
         """Return the groups and their bounds."""
@@ -42,8 +43,9 @@ class ProviderService:
     def NodeGroupForNode(self, request: Message) -> Message:
         """Return the group of a Node, or an empty one if it is in none."""
         with self._groups.locked() as (snapshot, state):
-            name = node_groups.group_of(snapshot, state, _reference(request.node))
-            group = _group(snapshot, state, name) if name else message("NodeGroup")()
+            if not (self._lookup and self._lookup.snapshot is snapshot and self._lookup.state is state):
+                self._lookup = _GroupLookup(snapshot, state)
+            group = self._lookup.group_of(request.node)
         return message("NodeGroupForNodeResponse")(nodeGroup=group)
 
     def PricingNodePrice(self, _: Message) -> Message:
@@ -126,6 +128,19 @@ class ProviderService:
         with self._groups.locked() as (snapshot, _):
             node_groups.bounds(snapshot, request.id)
         return message("NodeGroupAutoscalingOptionsResponse")()
+
+
+class _GroupLookup:
+    """The groups for one snapshot and state. The autoscaler requests the group of every Node in each loop."""
+
+    def __init__(self, snapshot: GroupSnapshot, state: State) -> None:
+        self.snapshot, self.state = snapshot, state
+        self._groups = {name: _group(snapshot, state, name) for name in node_groups.groups(snapshot)}
+        self._index = node_groups.InstanceIndex(snapshot, state, self._groups)
+
+    def group_of(self, node: Message) -> Message:
+        name, _ = self._index.find(_reference(node))
+        return self._groups[name] if name else message("NodeGroup")()
 
 
 def _group(snapshot: GroupSnapshot, state: State, name: str) -> Message:

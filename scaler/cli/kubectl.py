@@ -23,7 +23,7 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
         if expired := kubeconfig.expiry_message(path):
             typer.echo(f"warning: {expired}", err=True)
         binary = any_kubectl_of(known)
-        argv = [str(binary), f"--kubeconfig={path}", *context.args]
+        argv = [str(binary), *kubeconfig.kubectl_options(path), *context.args]
         # The API of a managed cluster may be behind the operator's proxy.
         overrides = {} if isinstance(known, CloudCluster) else WITHOUT_PROXY
         os.execve(binary, argv, {**os.environ, **overrides})  # noqa: S606 - the terminal becomes kubectl's own

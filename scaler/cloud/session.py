@@ -11,16 +11,22 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud import providers, rebalancing
 from scaler.cloud.providers import DriverContext
+from scaler.cloud.replace import reorder
 from scaler.cloud.retry import Calls
 from scaler.cloud.steps.base import CloudContext
 from scaler.engine.runner import Runner
 from scaler.errors import InputError, NotOfferedError
+from scaler.gateways import pins
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import Kube
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from scaler.cloud.providers import Cloud, Offer
+    from scaler.engine.events import Observer
+    from scaler.engine.run import Outcome
     from scaler.model.clouds import CloudCluster
     from scaler.model.pools import Pool
     from scaler.plan.plan import AnyPlan
@@ -34,6 +40,7 @@ class CloudSession(Runner):
     def __init__(self, cluster: CloudCluster) -> None:
         self.cluster = cluster
         self.clock = SystemClock()
+        pins.keep(cluster.settings.admin_kubeconfig)
         # The API of a managed cluster, and the tokens of its credential plugin, may be behind the operator's proxy.
         self._kube = Kube.connect(cluster.settings.admin_kubeconfig, proxy_variables=True)
 
@@ -91,6 +98,16 @@ class CloudSession(Runner):
             raise InputError(f"several pools are called {ref}: {ids}", hint="name the ID")
         names = ", ".join(pool.name for pool in pools) or "none"
         raise InputError(f"cluster {self.name} has no pool {ref}", hint=f"its pools: {names}")
+
+    def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
+        """Run ``plan``; the replacement of a pool takes a further run for each change of its nodes' order."""
+
+        def run_once(part: AnyPlan, observers: Iterable[Observer]) -> Outcome:
+            if part is not plan:
+                self.begin_planning()
+            return Runner.run(self, part, observers)
+
+        return reorder.run_in_any_order(plan, observers, run_once)
 
     def context(self, plan: AnyPlan, run: str = "") -> CloudContext:
         """Return the context for the steps of ``plan``."""

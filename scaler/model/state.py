@@ -6,9 +6,11 @@ from datetime import datetime
 from functools import cached_property
 from typing import Generic, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 
 MASTER_ROLES = ("control-plane", "controlplane", "master")
+# Keeps pods off a joining Node, in place of a cordon.
+STARTUP_TAINT = "startup-taint.cluster-autoscaler.kubernetes.io/scaler-joining"
 
 
 class ApiObject(BaseModel):
@@ -85,12 +87,17 @@ class Taint(ApiObject):
 
 
 class NodeSpec(ApiObject):
-    """spec of a Node."""
+    """spec of a Node; scaler's startup taint counts as a cordon."""
 
     pod_cidr: str | None = Field(default=None, alias="podCIDR")
     provider_id: str = Field(default="", alias="providerID")
-    unschedulable: bool = False
     taints: tuple[Taint, ...] = ()
+    unschedulable: bool = Field(default=False, validate_default=True)
+
+    @field_validator("unschedulable")
+    @classmethod
+    def _or_joining(cls, cordoned: object, info: ValidationInfo) -> bool:
+        return bool(cordoned) or any(each.key == STARTUP_TAINT for each in info.data.get("taints", ()))
 
 
 class NodeStatus(ApiObject):

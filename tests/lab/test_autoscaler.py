@@ -20,6 +20,7 @@ from scaler.autoscaler.externalgrpc.messages import message
 from scaler.engine import history
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.lab.tools import wait_until
+from scaler.model.state import STARTUP_TAINT, Node
 from tests.fakes.autoscaler import Client, channel
 from tests.lab.conftest import SCALER, WORKERS
 
@@ -186,6 +187,9 @@ def test_increases_at_once_survive_a_server_that_is_killed_and_nothing_comes_twi
     # As systemd does with what is left of a service.
     os.kill(json.loads((driven.state / "lock.holder").read_text())["pid"], signal.SIGKILL)
     assert {wish["host"] for wish in driven.ledger()["wishes"]} == set(coming)
+    for name in coming:
+        spec = driven.cluster.nodes()[name]["spec"]
+        assert ("unschedulable" in spec, STARTUP_TAINT in {each["key"] for each in spec["taints"]}) == (False, True)
     driven.start()
     assert driven.call("NodeGroupTargetSize", id="web").targetSize == 2
     wait_until(lambda: driven.machines() == dict.fromkeys(coming, 1), "both machines run", timeout=150)
@@ -195,6 +199,7 @@ def test_increases_at_once_survive_a_server_that_is_killed_and_nothing_comes_twi
     for name in coming:
         assert nodes[name]["spec"]["providerID"] == f"scaler://{driven.cluster.where.name}/{name}"
         assert nodes[name]["metadata"]["labels"]["disk"] == "ssd"
+        assert Node.model_validate(nodes[name]).takes_pods
         assert driven.call("NodeGroupForNode", node=node(name, driven)).nodeGroup.id == "web"
 
 

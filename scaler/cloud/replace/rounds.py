@@ -25,6 +25,7 @@ def rounds(nodes: Sequence[str], growing: Pool, *, full: int, final: int, surge:
 
     Invariant: when a share of the ``full`` pool is drained, the ``growing`` pool has at least that share of ``final``.
     It grows only if that allows no further node to leave, and by ``surge``, or more if one node or its zones need it.
+    With a ``surge`` of the whole pool, it grows before any further node leaves.
     """
 
     def needed(staying: int) -> int:
@@ -34,7 +35,7 @@ def rounds(nodes: Sequence[str], growing: Pool, *, full: int, final: int, surge:
     size, done = growing.target, 0
     while done < len(nodes) or not found:
         least = needed(max(len(nodes) - done - 1, 0))
-        if size < least:
+        if size < least or size < final <= surge:
             size = zones.room_for(growing, min(max(size + surge, least), final), ())
         end = max(end for end in range(done, len(nodes) + 1) if end == done or needed(len(nodes) - end) <= size)
         found.append(Round(size, tuple(nodes[done:end])))

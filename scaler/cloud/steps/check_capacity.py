@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import counted, nodes_of
+from scaler.cloud.replace import reorder
 from scaler.cloud.steps.replacement import growing_pool, parts_of
 from scaler.errors import StepError
 from scaler.gateways import kube
@@ -68,10 +69,15 @@ class CapacityChecked(Irreversible):
         found = _obstacles(context, nodes, {node.name for node in old}, usable)
         if found:
             tainted = {t.key for n in usable for t in n.spec.taints} - {t.key for n in old for t in n.spec.taints}
-            options = obstacles.options(found)
+            later = reorder.later_nodes(context.plan, hosts[0].name)
+            if later and not tainted and (swaps := _swaps(context, nodes, old, later, usable)):
+                raise reorder.OtherZoneError(swaps)
+            options, surge = obstacles.options(found), f"--max-surge {context.plan.wants.size}"
+            hints = [f"to accept this, run the command again with {options}"] if options else []
+            if later and len(pool.zones) > 1 and not context.plan.rolls_back:
+                hints.insert(0, f"to get new nodes in all zones first, run the replacement again with {surge}")
             raise (_StillTaintedError if tainted else StepError)(
-                "\n".join(obstacles.as_lines(found)),
-                hint=f"to accept this, run the command again with {options}" if options else "",
+                "\n".join(obstacles.as_lines(found)), hint="; ".join(hints)
             )
 
 
@@ -90,6 +96,25 @@ def _obstacles(
     if not result.fits:
         result = forecast(pods.workload(context.kube, nodes), leaving, drain)
     return result.obstacles
+
+
+def _swaps(
+    context: CloudContext, nodes: Sequence[Node], old: Sequence[Node], later: Sequence[str], new: Sequence[Node]
+) -> dict[str, str]:
+    """Return, for each ``old`` node whose pods do not fit, a ``later`` one of another zone whose pods do; or {}."""
+    workload, drain = pods.workload(context.kube, nodes), context.plan.drain or Drain()
+    zones = {node.name: node.metadata.labels.get("topology.kubernetes.io/zone") for node in nodes}
+    grown, leaving, swaps = {zones[node.name] for node in new}, set[str](), {}
+    for node in old:
+        other_zones = grown - {zones[node.name]}
+        others = (name for name in later if name in zones and name not in leaving and zones[name] in other_zones)
+        fitting = (name for name in (node.name, *others) if not forecast(workload, {*leaving, name}, drain).obstacles)
+        if (chosen := next(fitting, None)) is None:
+            return {}
+        leaving.add(chosen)
+        if chosen != node.name:
+            swaps[node.name] = chosen
+    return swaps
 
 
 def _marks(nodes: Sequence[Node]) -> set[str]:

@@ -8,7 +8,7 @@ import re
 from contextlib import contextmanager, suppress
 from functools import partial
 from http import HTTPStatus
-from itertools import islice
+from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 import httpx2 as httpx
@@ -20,7 +20,7 @@ from scaler.gateways.kube.connection import ApiConnection
 from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
 from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
 from scaler.gateways.timeouts import Exact, limit_text, scaled
-from scaler.model.state import ApiObject, ListPage
+from scaler.model.state import STARTUP_TAINT, ApiObject, ListPage
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -35,6 +35,8 @@ R = TypeVar("R")
 M = TypeVar("M", bound=ApiObject)
 
 PAGE_SIZE = 500
+# An API server asks for pauses of up to 32 s.
+_THROTTLED_SECONDS, _LONGEST_PAUSE_SECONDS = 120.0, 32
 _JSON = "application/json"
 _METADATA = f"{_JSON};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{_JSON}"
 _TABLE = f"{_JSON};as=Table;g=meta.k8s.io;v=v1"
@@ -52,6 +54,9 @@ class Kube:
     def __init__(self, connection: ApiConnection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
         self.connection, self.server, self._clock = connection, server, clock
         self._timeout, self._attempts, self._repeatable = 20.0, attempts, False
+        self._throttled_seconds = _THROTTLED_SECONDS
+        # By the UID of a pod, until when its eviction is throttled.
+        self._throttled: dict[str, tuple[float, KubeError]] = {}
         self._discovered: dict[str, JsonObject] = {}
 
     @staticmethod
@@ -68,9 +73,9 @@ class Kube:
         return client
 
     def within(self, seconds: float) -> Self:
-        """Return a client that tries each request once, with this timeout."""
+        """Return a client that tries each request once, with this timeout, which also limits waits for Retry-After."""
         client = copy.copy(self)
-        client._timeout, client._attempts = seconds, 1  # noqa: SLF001
+        client._timeout, client._throttled_seconds, client._attempts = seconds, seconds, 1  # noqa: SLF001
         return client
 
     def repeatable(self) -> Self:
@@ -78,6 +83,15 @@ class Kube:
         client = copy.copy(self)
         client._repeatable = True  # noqa: SLF001
         return client
+
+    def retry_throttled(self, request: Callable[[], T]) -> T:
+        """Repeat a throttled ``request`` after its Retry-After; without one, as often as a read."""
+        attempt = count(1)
+
+        def repeats(e: ScalerError) -> bool:
+            return isinstance(e, errors.TooManyRequestsError) and (e.retry_after > 0 or next(attempt) < self._attempts)
+
+        return retry(self._clock, request, when=repeats, seconds=self._throttled_seconds)
 
     def must_be_ready(self) -> None:
         """Probe /readyz once; raises NotReadyError if the server answers that it is not ready."""
@@ -228,8 +242,21 @@ class Kube:
         self._patch_nodes(nodes, {"spec": {"unschedulable": True}})
 
     def uncordon(self, nodes: Iterable[str]) -> None:
-        """Mark Nodes as schedulable."""
-        self._patch_nodes(nodes, {"spec": {"unschedulable": False}})
+        """Mark Nodes as schedulable, and remove scaler's startup taint."""
+
+        def uncordon_one(name: str) -> None:
+            self.untaint(self.patch(NODES, name, {"spec": {"unschedulable": False}}), STARTUP_TAINT)
+
+        repeat = partial(retry, self._clock, when=lambda e: isinstance(e, errors.ObjectChangedError), attempts=10)
+        _try_each(lambda name: repeat(partial(uncordon_one, name)), nodes)
+
+    def untaint(self, node: JsonObject, key: str, *, uncordon: bool = False) -> None:
+        """Remove the taint ``key`` if ``node`` has it; raises ObjectChangedError if the Node was changed since."""
+        meta, taints = node["metadata"], node["spec"].get("taints") or []
+        if (kept := [taint for taint in taints if taint["key"] != key]) != taints:
+            spec = {"taints": kept, **({"unschedulable": False} if uncordon else {})}
+            # The patch replaces the whole list.
+            self.patch(NODES, meta["name"], {"metadata": {"resourceVersion": meta["resourceVersion"]}, "spec": spec})
 
     def delete(
         self,
@@ -287,7 +314,12 @@ class Kube:
             _try_each(partial(delete_listed, wait=True), _several(resource))
 
     def evict(self, namespace: str, name: str, uid: str) -> None:
-        """Evict the pod with ``uid``; raises TooManyRequestsError if a PodDisruptionBudget forbids that now."""
+        """Evict the pod with ``uid``; raises TooManyRequestsError if a PodDisruptionBudget forbids that now.
+
+        A throttled eviction fails without a request until its Retry-After has passed, so a drain keeps its timeout.
+        """
+        if (throttled := self._throttled.get(uid)) and self._clock.monotonic() < throttled[0]:
+            raise throttled[1]
         served = next(each for each in self._discover("/api/v1")["resources"] if each["name"] == "pods/eviction")
         eviction = {
             "apiVersion": f"policy/{served['version']}",
@@ -295,8 +327,13 @@ class Kube:
             "metadata": {"name": name, "namespace": namespace},
             "deleteOptions": {"preconditions": {"uid": uid}},
         }
-        with self._open("POST", PODS.path(namespace, name, "eviction"), f"evict pod {name}", eviction):
-            pass
+        try:
+            with self._open("POST", PODS.path(namespace, name, "eviction"), f"evict pod {name}", eviction):
+                pass
+        except errors.TooManyRequestsError as e:
+            if "DisruptionBudget" not in e.causes:
+                self._throttled[uid] = (self._clock.monotonic() + e.retry_after, e)
+            raise
 
     def approve(self, names: Iterable[str]) -> None:
         """Approve CertificateSigningRequests."""
@@ -445,8 +482,9 @@ class Kube:
                 except (TypeError, ValueError) as e:
                     raise KubeError(f"{action}: the response is not that of an API server") from e
 
-        repeated = (errors.TooManyRequestsError, UnreachableError) if method == "GET" else errors.TooManyRequestsError
-        return retry(self._clock, request, when=lambda e: isinstance(e, repeated), attempts=self._attempts)
+        send = partial(self.retry_throttled, request)
+        attempts = self._attempts if method == "GET" else 1
+        return retry(self._clock, send, when=lambda e: isinstance(e, UnreachableError), attempts=attempts)
 
     @contextmanager
     def _open(  # noqa: PLR0913 - all but four are named
@@ -472,7 +510,12 @@ class Kube:
         with self.connection.open(self.server, request, scaled(self._timeout), reuse=reuse) as response:
             if not (response.status_code == HTTPStatus.SWITCHING_PROTOCOLS if upgrade else response.is_success):
                 text, from_kubelet = response.read().decode(errors="replace"), bool(_FROM_KUBELET.search(path))
-                raise errors.from_response(action, response.status_code, text, from_kubelet=from_kubelet)
+                error = errors.from_response(action, response.status_code, text, from_kubelet=from_kubelet)
+                if (seconds := response.headers.get("Retry-After", "")).isdecimal():
+                    error.retry_after = min(float(seconds), _LONGEST_PAUSE_SECONDS)
+                    if isinstance(error, errors.TooManyRequestsError):
+                        error.retry_after, error.hint = float(seconds), f"run the same command again in {seconds} s"
+                raise error
             yield response
 
 

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import httpx2 as httpx
 
 from scaler.errors import InputError
+from scaler.gateways import pins
 from scaler.gateways.kube import kubeconfig, pool
 from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError
 from scaler.gateways.kube.kubeconfig_export import Exported, export
@@ -101,13 +102,15 @@ class Plugin:
 
 
 class ApiConnection:
-    """The way to the API server of the kubeconfig ``path``, which is read again when it changes.
+    """The way to the API server of the kubeconfig ``path``, whose first context is read again when it changes.
 
     ``routes`` choose the address of a host that has two. HTTPS_PROXY and NO_PROXY count only with ``proxy_variables``.
     """
 
     def __init__(self, path: Path, routes: Routes | None = None, *, proxy_variables: bool = False) -> None:
         self.path, self._routes, self._proxy_variables = path, routes, proxy_variables
+        self._pin = pins.find(path) or pins.Pin()
+        self._parsed: tuple[object, Exported] | None = None
 
     def locate(self, server: str) -> tuple[httpx.URL, str]:
         """Return the URL of ``server`` (HOST:PORT, or the kubeconfig's), and the name that its certificate has."""
@@ -183,7 +186,10 @@ class ApiConnection:
         return _Route(url.scheme, url.netloc, request.extensions["sni_hostname"], tls, proxy), credentials
 
     def _context(self) -> Exported:
-        return _parse(self.path, kubeconfig.content(self.path), int(time.monotonic() / _REREAD_SECONDS))
+        version = (kubeconfig.document(self.path, self._pin), int(time.monotonic() / _REREAD_SECONDS))
+        if self._parsed is None or self._parsed[0] != version:
+            self._parsed = (version, export(self.path, "scaler", self._pin))
+        return self._parsed[1]
 
 
 class _Route(NamedTuple):
@@ -238,11 +244,6 @@ def _exchange(connection: pool.PooledConnection, request: httpx.Request) -> http
 def _is_serving(response: httpx.Response) -> bool:
     """Return whether the response is not that of a server which shuts down, or has lost etcd."""
     return not response.is_server_error and response.status_code != HTTPStatus.TOO_MANY_REQUESTS
-
-
-@lru_cache(maxsize=16)
-def _parse(path: Path, _content: bytes, _period: int) -> Exported:
-    return export(path, "scaler")
 
 
 def _credentials(context: Exported, rejected: Credentials | None) -> Credentials:

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 import yaml
 
 from scaler.errors import InputError
+from scaler.gateways import pins
 from scaler.gateways.inventory.sources import Sources
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local import text
@@ -26,6 +27,13 @@ def server_of(path: Path) -> str:
     return urlsplit(kubeconfig.read(path).server).netloc.rpartition("@")[2]
 
 
+def pin_cluster(cluster: Cluster) -> None:
+    """Keep the command with the cluster of ``admin_kubeconfig``; another scaler may move it to any master."""
+    settings = cluster.settings
+    servers = (settings.endpoint_for(host, master=True) for host in cluster.masters)
+    pins.keep(settings.admin_kubeconfig, [settings.api_endpoint, *servers])
+
+
 def change(cluster: Cluster, setting: Setting, old: str, new: str, *, write: bool = True) -> None:
     """Replace ``old`` by ``new`` in each file that has ``setting``. Without ``write``, only check the change.
 
@@ -37,6 +45,7 @@ def change(cluster: Cluster, setting: Setting, old: str, new: str, *, write: boo
         for file in contents:
             if not os.access(file.resolve().parent, os.W_OK):
                 raise InputError(f"{file.resolve().parent} is not writable, so {file.name} cannot be changed")
+        pins.keep(path, [new] if write else ())
         for file, content in contents.items() if write else ():
             replace(file, content.encode(text.encoding_of(text.read_bytes(file))))
     except OSError as e:
@@ -93,7 +102,7 @@ def _with_server(path: Path, old: str, new: str) -> dict[Path, str]:
     # The loader in Python, whose marks count characters.
     root: Any = yaml.compose(content, Loader=yaml.SafeLoader)
     try:
-        context = _named(root, "context", _field(root, "current-context").value)
+        context = _named(root, "context", str(kubeconfig.document(path)["current-context"]))
         node = _field(_named(root, "cluster", _field(context, "cluster").value), "server")
     except KeyError as e:
         raise InputError(f"{path}: the current context does not name its own {e.args[0]}") from e

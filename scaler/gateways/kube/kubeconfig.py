@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import re
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -12,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import yaml
 
 from scaler.errors import InputError
+from scaler.gateways import pins
 from scaler.gateways.local import safe_yaml, text
 
 if TYPE_CHECKING:
@@ -20,6 +22,7 @@ if TYPE_CHECKING:
 
 # The environment of kubectl for a self-managed cluster, whose network is not behind the operator's proxy.
 WITHOUT_PROXY = dict.fromkeys(("HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "KUBECONFIG"), "")
+_CA_DATA = "certificate-authority-data"
 
 
 class Kubeconfig(NamedTuple):
@@ -104,17 +107,60 @@ def embedded_user(certificate: bytes, key: bytes) -> dict[str, str]:
     }
 
 
-def content(path: Path) -> bytes:
-    """Return the bytes of the kubeconfig; raises InputError if it cannot be read."""
+def document(path: Path, pin: pins.Pin | None = None) -> Any:  # noqa: ANN401 - any YAML value
+    """Return what the kubeconfig has, which callers must not change; it is parsed only if its text is new.
+
+    With a ``pin``, by default the command's, the current context stays that of the first read. While the file lacks
+    that context, or has another cluster in it, the last version with the right cluster is returned.
+    """
+    if pin := pin or pins.find(path):
+        with suppress(InputError, OSError, AttributeError, KeyError, TypeError, StopIteration, ValueError):
+            _update(path, pin)
+        if pin.document:
+            return pin.document
+        if first := pin.identity:
+            raise InputError(
+                f"{path} no longer has context {first.context} with the server {first.server} and its CA",
+                hint="restore the context; to use another one, restart the job or server that runs this command",
+            )
     try:
-        return path.read_bytes()
+        return _load(path, text.read(path))
     except OSError as e:
         raise _missing(path, e.strerror or "cannot be read") from e
 
 
-def document(path: Path) -> Any:  # noqa: ANN401 - any YAML value
-    """Return what the kubeconfig has, which callers must not change; it is parsed only if its text is new."""
-    return _load(path, text.read(path))
+def _update(path: Path, pin: pins.Pin) -> None:
+    """Store the present version of the pinned context in ``pin``, if it is complete and of the same cluster."""
+    config = _load(path, text.read(path))
+
+    def entry(kind: str, name: object) -> dict[str, Any]:
+        return next(each for each in config[f"{kind}s"] if str(each["name"]) == str(name))
+
+    context = entry("context", pin.identity.context if pin.identity else config["current-context"])
+    cluster, user = (entry(kind, context["context"][kind]) for kind in ("cluster", "user"))
+    fields = dict(cluster["cluster"])
+    if (file := fields.get("certificate-authority")) and not fields.get(_CA_DATA):
+        fields[_CA_DATA] = base64.b64encode((path.parent / file).read_bytes()).decode()
+    found = pins.PinnedCluster(str(context["name"]), str(fields["server"]), _ca_keys(fields.get(_CA_DATA) or ""))
+    if pin.identity is None or pin.is_same(pin.identity, found):
+        entries = {"contexts": [context], "clusters": [{**cluster, "cluster": fields}], "users": [user]}
+        pin.document, pin.identity = {"current-context": context["name"], **entries}, found
+
+
+@lru_cache(maxsize=16)
+def _ca_keys(data: str) -> list[str]:
+    from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat  # noqa: PLC0415 - slow to load
+
+    from scaler.pki import bundles  # noqa: PLC0415 - slow to load
+
+    keys = (each.public_key() for each in bundles.certificates(base64.b64decode(data)))
+    return [hashlib.sha256(k.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).hexdigest() for k in keys]
+
+
+def kubectl_options(path: Path) -> list[str]:
+    """Return the options for the kubeconfig and its pinned context; raises InputError as ``document`` does."""
+    context = [f"--context={document(path)['current-context']}"] if pins.find(path) else []
+    return [f"--kubeconfig={path}", *context]
 
 
 _load = lru_cache(maxsize=16)(safe_yaml.load)

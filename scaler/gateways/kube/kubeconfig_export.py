@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import base64
+import json
+import os
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pydantic import ConfigDict, Field, ValidationError
 
 from scaler.errors import InputError
+from scaler.gateways import pins
 from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local.files import private_directory, write_atomically
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
+    from collections.abc import Iterator, Sequence
 
 _FILES = ("certificate-authority", "client-certificate", "client-key")
 
@@ -63,10 +69,10 @@ class Exported(Value):
         }
 
 
-def export(path: Path, name: str) -> Exported:
+def export(path: Path, name: str, pin: pins.Pin | None = None) -> Exported:
     """Return the current context of the kubeconfig ``path`` as ``name``; other contexts' credentials are left out."""
     try:
-        file = _File.model_validate(kubeconfig.document(path))
+        file = _File.model_validate(kubeconfig.document(path, pin))
         context = _named(path, "context", file.contexts, file.current).context or {}
         cluster = _named(path, "cluster", file.clusters, context.get("cluster")).cluster or {}
         user = _named(path, "user", file.users or (), context.get("user")).user or {}
@@ -77,6 +83,32 @@ def export(path: Path, name: str) -> Exported:
         raise InputError(f"{path}: not a kubeconfig: {field} is missing or wrong") from e
     except OSError as e:
         raise InputError(f"{e.filename}: {e.strerror}", hint=f"restore it, or correct {path}") from e
+
+
+@contextmanager
+def pinned_environment(path: Path, directory: Path) -> Iterator[dict[str, str]]:
+    """Yield the variables that keep a program in ``directory`` with the command's cluster.
+
+    If its kubectl would take the current context from ``path``, KUBECONFIG names a copy with the pinned context.
+    """
+    first, *others = (os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")).split(os.pathsep)
+    pin = pins.find(path)
+    if not (pin and pin.identity) or (directory / first).resolve() != path.resolve():
+        yield pins.environment()
+        return
+    config = export(path, "pinned-by-scaler").document()
+    config["current-context"] = config["contexts"][0]["name"] = pin.identity.context
+    # The program may choose another context itself.
+    with suppress(InputError, OSError, ValidationError):
+        file = _File.model_validate(safe_yaml.load(path, text.read(path))).model_dump(mode="json")
+        for kind in ("cluster", "user", "context"):
+            own = config[f"{kind}s"]
+            for each in (each for each in file[f"{kind}s"] or () if each["name"] != own[0]["name"]):
+                with suppress(OSError):
+                    own.append({"name": each["name"], kind: _embedded(path, each[kind] or {})})
+    with private_directory() as private:
+        write_atomically(private / "config", json.dumps(config).encode(), mode=0o600)
+        yield {**pins.environment(), "KUBECONFIG": os.pathsep.join([str(private / "config"), *others])}
 
 
 def _named(path: Path, kind: str, entries: Sequence[_Entry], name: object) -> _Entry:

@@ -67,7 +67,8 @@ def inspect(kube: Kube) -> Held | None:
 
 def read(kube: Kube) -> LeaseState:
     """Return a snapshot of the Lease, with or without a holder."""
-    lease = kube.within(_REQUEST_SECONDS).find(resources.LEASES, NAME, namespace=NAMESPACE)
+    client = kube.within(_REQUEST_SECONDS)
+    lease = kube.retry_throttled(lambda: client.find(resources.LEASES, NAME, namespace=NAMESPACE))
     return LeaseState(version=_version(lease), held=_held(lease)) if lease else LeaseState()
 
 
@@ -124,10 +125,10 @@ def _put(kube: Kube, version: str, annotations: dict[str, str], spec: dict[str, 
     client = kube.within(Exact(min(scaled(_REQUEST_SECONDS), longest)))
     try:
         if not version:
-            return client.create([lease])[0]
+            return kube.retry_throttled(lambda: client.create([lease])[0])
         # Without the UID, the API server would create a deleted Lease again, without an error.
         lease["metadata"]["uid"], lease["metadata"]["resourceVersion"] = version.split("/")
-        return client.replace(lease)
+        return kube.retry_throttled(lambda: client.replace(lease))
     except (ObjectChangedError, AlreadyExistsError, NotFoundError) as e:
         raise LeaseChangedError(f"the lease was changed in between: {e.detail}") from e
     except KubeError as e:

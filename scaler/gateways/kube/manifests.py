@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
 from scaler.gateways.kube import KubeError
-from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY
+from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY, kubectl_options
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.process import run
 from scaler.gateways.local.store import cache_dir
@@ -40,7 +40,7 @@ def read(path: Path) -> list[JsonObject]:
 def apply(kubectl: Path, kube: Kube, objects: Sequence[JsonObject]) -> None:
     """Apply ``objects`` server-side with kubectl, exactly as their authors expect; raises KubeError."""
     url, name = kube.connection.locate(kube.server)
-    where = [f"--kubeconfig={kube.connection.path}", f"--server={url}", f"--tls-server-name={name}"]
+    where = [*kubectl_options(kube.connection.path), f"--server={url}", f"--tls-server-name={name}"]
     timeout = f"--request-timeout={scaled_int(20)}s"
     how = ["--server-side", "--force-conflicts", timeout, f"--cache-dir={cache_dir() / 'kubectl'}"]
     document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})

@@ -14,6 +14,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 import scaler
 from scaler.errors import ScalerError
+from scaler.gateways import pins
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -103,7 +104,7 @@ class ScalerProcess:
                 stderr=subprocess.PIPE if job else None,
                 text=True,
                 errors="replace",
-                env={**os.environ, JOB_VARIABLE: job} if job else None,
+                env={**os.environ, **pins.environment(), **({JOB_VARIABLE: job} if job else {})},
                 start_new_session=True,
             )
         except OSError as e:

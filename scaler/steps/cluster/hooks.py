@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
+from scaler.gateways.kube.kubeconfig_export import pinned_environment
 from scaler.gateways.local import process
 from scaler.gateways.timeouts import Exact
 from scaler.plan.recipes.hooks import UNDO
@@ -81,9 +82,9 @@ def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Ite
             context.say(f"{host.name}: hook {hook.name}")
             try:
                 if not why:
-                    status, out, err = process.call(
-                        hook.command, request, Exact(hook.timeout), context.cluster.directory
-                    )
+                    directory = context.cluster.directory
+                    with pinned_environment(context.cluster.settings.admin_kubeconfig, directory) as env:
+                        status, out, err = process.call(hook.command, request, Exact(hook.timeout), directory, **env)
                     why = f"exit status {status}: {process.last_words(err.strip() or out) or 'no output'}"
             except process.ProcessError as e:
                 why, broken[hook] = e.message, f"skipped after its failure for {host.name}: {e.message}"

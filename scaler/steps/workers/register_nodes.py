@@ -16,7 +16,7 @@ from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.workers import send_ahead
+from scaler.steps.workers import send_ahead, startup_taint
 from scaler.steps.workers.keep_out import keep_out
 from scaler.steps.workers.readiness import watched_nodes
 from scaler.verify.objects import verification_namespace
@@ -41,6 +41,8 @@ class RegisterNodes:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         lines = ["Create the Node object; it stays cordoned until the smoke tests pass."]
+        if startup_taint.candidates(plan):
+            lines.append("A node of a pool gets a startup taint in place of the cordon, if its network tolerates that.")
         if _needs_cidr(plan, settings):
             lines.append(f"Wait until it has a pod CIDR out of {settings.pod_cidr}.")
         lines += [f"{name} gets the pod CIDR {cidr}." for name, cidr in node_installer(plan).pod_cidrs.items()]
@@ -60,11 +62,12 @@ class RegisterNodes:
         runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in found} - {""}
         context.kube.delete(resources.NAMESPACES, [verification_namespace(run) for run in sorted(runs)])
         context.kube.annotate(existing, {RUN_ANNOTATION: context.run})
-        context.kube.cordon(existing)
+        context.kube.cordon(node.name for node in found if not node.spec.unschedulable)
+        tainted = startup_taint.choose_nodes(context.kube, context.plan, context.say)
         was_denied = node_access.admit(context.kube, names)
         for host in missing:
             # The webhook that kept a node out applies until the API server notices its deletion.
-            create = partial(context.kube.create, [_node(context, host)])
+            create = partial(context.kube.create, [_node(context, host, tainted=host.name in tainted)])
             retry(context.clock, create, when=lambda e: was_denied and isinstance(e, WebhookError), attempts=5)
         if not _needs_cidr(context.plan, context.cluster.settings):
             return {}
@@ -107,14 +110,16 @@ def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
     return node_installer(plan).marks | plan.marks.get(host.name, Marks()) | Marks.model_validate(given)
 
 
-def _node(context: StepContext, host: Host) -> dict[str, Any]:
+def _node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
     installer, settings = node_installer(context.plan), context.cluster.settings
-    spec: dict[str, Any] = {"unschedulable": True}
+    spec: dict[str, Any] = {"unschedulable": not tainted}
     if cidr := installer.pod_cidrs.get(host.name):
         spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
     marks = _marks(context.plan, settings, host)
     if context.is_master(host):
         marks |= installer.master_marks(settings)
+    if tainted:
+        marks |= Marks(taints=(startup_taint.TAINT,))
     if marks.taints:
         spec["taints"] = [taint.model_dump(exclude_defaults=True) for taint in marks.taints]
     labels = {"kubernetes.io/hostname": host.name, **marks.labels}

@@ -347,11 +347,12 @@ def test_a_request_is_complete_if_an_operator_added_its_host() -> None:
 def test_a_node_is_known_by_its_id_and_by_its_name_only_without_one() -> None:
     fleet = Fleet()
     snapshot = fleet.inspect()
-    assert node_groups.group_of(snapshot, State(), named("web-1")) == "web"
-    assert node_groups.group_of(snapshot, State(), NodeReference(name="web-1")) == "web"
-    assert node_groups.group_of(snapshot, State(), NodeReference(id="aws:///web-1", name="web-1")) == ""
-    assert node_groups.group_of(snapshot, State(), NodeReference(name="web-2")) == ""
-    assert node_groups.group_of(snapshot, State(), NodeReference(name="m1")) == ""
+    index = node_groups.InstanceIndex(snapshot, State(), node_groups.groups(snapshot))
+    assert index.find(named("web-1"))[0] == "web"
+    assert index.find(NodeReference(name="web-1"))[0] == "web"
+    assert index.find(NodeReference(id="aws:///web-1", name="web-1"))[0] == ""
+    assert index.find(NodeReference(name="web-2"))[0] == ""
+    assert index.find(NodeReference(name="m1"))[0] == ""
 
 
 def test_lists_the_nodes_that_need_a_provider_id() -> None:

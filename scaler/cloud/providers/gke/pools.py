@@ -44,6 +44,8 @@ _OUTPUT_ONLY_INSIDE = (
     ),
 )
 _OWN_LABELS = "goog-"
+# GKE adds this label and taint to a pool with a sandbox, and refuses them in a request.
+_SANDBOX = "sandbox.gke.io/runtime"
 
 
 def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> Pool:
@@ -124,6 +126,8 @@ def copy_pool(response: container.NodePool, like: Pool, spec: PoolSpec, count: i
             getattr(raw, part).ClearField(name)
     for name in [name for name in raw.config.resource_labels if name.startswith(_OWN_LABELS)]:
         del raw.config.resource_labels[name]
+    raw.config.labels.pop(_SANDBOX, None)
+    copy.config.taints = [each for each in response.config.taints if each.key != _SANDBOX]
     copy.name, copy.initial_node_count = spec.name, count
     copy.version = spec.version or copy.version
     copy.config.machine_type = spec.machine or copy.config.machine_type

@@ -1,0 +1,87 @@
+"""Change the order of old nodes if the cloud has put the new ones into other zones than their pods need.
+
+A run never departs from its plan. It stops before the drain, and the next run has the rest in the new order.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from scaler.cloud import rebalancing
+from scaler.errors import StepError
+from scaler.plan.plan import StepSpec
+from scaler.plan.pool_plan import PoolPlan
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from scaler.engine.events import Event, Observer
+    from scaler.engine.run import Outcome
+    from scaler.plan.plan import AnyPlan
+
+_CHECK = "pods_fit"
+
+
+class OtherZoneError(StepError):
+    """Nodes cannot be drained yet; ``swaps`` has for each a later node that can."""
+
+    def __init__(self, swaps: Mapping[str, str]) -> None:
+        first, later = ", ".join(swaps.values()), ", ".join(swaps)
+        super().__init__(f"the new nodes are in other zones: the next run drains {first} before {later}")
+        self.swaps = swaps
+
+
+def later_nodes(plan: PoolPlan, name: str) -> list[str]:
+    """Return the nodes of the rounds after that of the node ``name``."""
+    return [each for spec in plan.steps[_position(plan, name) + 1 :] if spec.step == _CHECK for each in spec.hosts]
+
+
+def run_in_any_order(
+    plan: AnyPlan, observers: Iterable[Observer], run: Callable[[AnyPlan, Sequence[Observer]], Outcome]
+) -> Outcome:
+    """Run ``plan``, and its rest after each OtherZoneError; return the outcome of all these runs."""
+    notices = _Notices()
+    observers = [*observers, notices]
+    outcome = run(plan, observers)
+    for _ in plan.hosts:
+        cause = next(iter(outcome.causes.values()), None)
+        if notices.seen or not (isinstance(cause, OtherZoneError) and isinstance(plan, PoolPlan)):
+            break
+        plan = _rest(plan, cause.swaps, outcome.run)
+        last = run(plan, observers)
+        seconds = {step: outcome.seconds.get(step, 0) + each for step, each in last.seconds.items()}
+        warnings = tuple(dict.fromkeys((*outcome.warnings, *last.warnings)))
+        outcome = replace(last, seconds=outcome.seconds | seconds, later=outcome.later | last.later, warnings=warnings)
+    return outcome
+
+
+class _Notices:
+    """Notes that a run was interrupted, which the engine reports by a notice."""
+
+    seen = False
+
+    def on_event(self, event: Event) -> None:
+        self.seen |= event.kind == "notice"
+
+
+def _position(plan: PoolPlan, name: str) -> int:
+    return next(at for at, spec in enumerate(plan.steps) if spec.step == _CHECK and name in spec.hosts)
+
+
+def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:
+    """Return the plan from the round at which ``run`` has stopped, with the nodes of ``swaps`` exchanged."""
+    at, other = _position(plan, next(iter(swaps))), {**swaps, **{new: old for old, new in swaps.items()}}
+    nodes, pools = plan.steps[at].hosts, [host.name for host in plan.hosts if host.what == "pool"]
+    left = {*pools, *nodes, *later_nodes(plan, nodes[0])}
+    # Each run resumes the rebalancing of zones at its end.
+    suspend = [StepSpec(step=spec.step, hosts=nodes) for spec in plan.steps[:at] if spec.step == rebalancing.STEP]
+    steps = [
+        StepSpec(step=spec.step, hosts=tuple(other.get(name, name) for name in spec.hosts))
+        for spec in (StepSpec(step="pool_grown", hosts=(*nodes, *pools)), *suspend, *plan.steps[at:])
+    ]
+    if growth := plan.wants.growth:
+        sizes = {other.get(name, name): size for name, size in growth.sizes.items() if name in left}
+        plan = plan.wanting(growth=growth.model_copy(update={"sizes": sizes}))
+    hosts = tuple(host for host in plan.hosts if host.name in left)
+    return plan.model_copy(update={"hosts": hosts, "steps": tuple(steps), "resumes": "" if plan.rolls_back else run})
