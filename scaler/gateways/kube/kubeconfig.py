@@ -149,12 +149,16 @@ def _update(path: Path, pin: pins.Pin) -> None:
 
 @lru_cache(maxsize=16)
 def _ca_keys(data: str) -> list[str]:
+    """Return a digest of each CA's key; like Kubernetes, ignore blocks that cannot be read."""
+    from cryptography import exceptions, x509  # noqa: PLC0415 - slow to load
     from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat  # noqa: PLC0415 - slow to load
 
-    from scaler.pki import bundles  # noqa: PLC0415 - slow to load
-
-    keys = (each.public_key() for each in bundles.certificates(base64.b64decode(data)))
-    return [hashlib.sha256(k.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).hexdigest() for k in keys]
+    found = []
+    for block in re.split(b"(?=-----BEGIN )", base64.b64decode(data)):
+        with suppress(ValueError, x509.InvalidVersion, exceptions.UnsupportedAlgorithm):
+            key = x509.load_pem_x509_certificate(block).public_key()
+            found.append(hashlib.sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).hexdigest())
+    return found
 
 
 def kubectl_options(path: Path) -> list[str]:

@@ -16,6 +16,7 @@ import httpx2 as httpx
 import pytest
 import trustme
 import yaml
+from cryptography import x509
 
 from scaler.app.session import opened
 from scaler.autoscaler import poller
@@ -164,6 +165,16 @@ def test_new_credentials_and_a_further_ca_are_used_after_a_switch(managed: Manag
     assert two.prod.token == "second"
 
 
+def test_a_renewed_ca_is_the_same_cluster(managed: Managed, two: Two) -> None:
+    old, key = x509.load_pem_x509_certificate(two.prod.ca.cert_pem.bytes()), two.prod.ca._private_key
+    times = (old.not_valid_before_utc, old.not_valid_after_utc)
+    builder = x509.CertificateBuilder(old.issuer, old.subject, key.public_key(), 2, *times, list(old.extensions))
+    two.prod.ca._certificate = builder.sign(key, old.signature_hash_algorithm)  # type: ignore[arg-type]
+    two.at_first("patch", "Node", lambda: two.write(login="second", test=two.test, prod=two.prod))
+    managed.scaler(*REMOVE)
+    assert two.prod.token == "second"
+
+
 def interrupt(managed: Managed) -> None:
     def kill(*_: object) -> None:
         raise KilledError
@@ -211,8 +222,9 @@ def test_the_autoscaler_follows_only_a_server_of_the_inventory(two: Two, monkeyp
     cluster = two.self_managed()
     monkeypatch.setattr(poller, "read_cluster", lambda _: cluster)
     with reporting("autoscaler serve", Output.text):
-        polling, counts = poller.Poller("prod", cluster, two.prod.api.clock), []
-        for change in (lambda: None, two.switch, two.overwrite):
+        polling = poller.Poller("prod", cluster, two.prod.api.clock)
+        counts = [len(polling.inspect().nodes)]
+        for change in (two.switch, two.overwrite):
             change()
             counts.append(len(polling.inspect().nodes))
         cluster = two.self_managed(api_endpoint=two.test.address)
