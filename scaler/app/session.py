@@ -25,7 +25,7 @@ from scaler.gateways import inventory, tls
 from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.etcd import Etcdctl
-from scaler.gateways.kube import Kube, kubeconfig
+from scaler.gateways.kube import Kube, endpoint, kubeconfig
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.store import Store
 from scaler.gateways.routes import Routes
@@ -83,6 +83,7 @@ class Session(Runner):
     def use(self, cluster: Cluster) -> None:
         """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
         self.cluster = cluster
+        endpoint.pin_cluster(cluster)
         self.routes.add(cluster.hosts().values())
         if addresses.named_members(cluster):
             # Without the API, the answers of DNS stay; every change compares them with etcd's members or the Nodes.

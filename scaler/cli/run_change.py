@@ -241,8 +241,10 @@ def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:
 
 def check_inventory(report: Report, session: Runner, wanted: AnyPlan) -> Committer | None:
     """Refuse an inventory that is out of date, or that --commit cannot commit; return the observer for --commit."""
+    from scaler.engine import same_cluster
     from scaler.plan.plan import Plan
 
+    same_cluster.must_match(session.cluster, wanted)
     if not isinstance(wanted, Plan):
         return None
     from scaler.app.runs import checkout

@@ -13,6 +13,7 @@ from scaler.model.state import Taint
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes.remove_node import CHECK
+from scaler.steps.workers import startup_taint
 from scaler.verify import admission
 from scaler.verify.manifests import CORDON
 from scaler.verify.namespace import PODS, NotAllowedError, RefusedError, ScratchNamespace, blocks_joins, refused_pods
@@ -114,9 +115,11 @@ def _needed(session: Connected, plan: AnyPlan) -> admission.Needed | None:
     if isinstance(plan, Plan):
         # Masters join one at a time, workers together.
         together = max((spec.hosts for spec in plan.steps if spec.step == "join_verified"), key=len, default=())
+        tainted = startup_taint.choose_nodes(session.kube, plan)
         for name in together:
+            hold = (startup_taint.TAINT, CORDON) if name in tainted else (CORDON,)
             taints = labels_and_taints(settings.pools, plan.host(name).pool, None).taints
-            joining.append((CORDON, *(Taint.model_validate(taint.model_dump()) for taint in taints)))
+            joining.append((*hold, *(Taint.model_validate(taint.model_dump()) for taint in taints)))
     elif isinstance(plan, PoolPlan) and plan.wants.verify:
         joining = [()] * max((plan.wants.size or 0) - len(plan.wants.verify.before), 1)
     return admission.Needed(settings.verify_image, joining, CHECK in steps) if joining or CHECK in steps else None

@@ -15,6 +15,7 @@ from scaler.gateways.local.files import write_atomically
 from scaler.plan.plan import Plan
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from pathlib import Path
 
     from scaler.model.clouds import CloudCluster
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 def record(cluster: Cluster | CloudCluster, run: str) -> None:
     """Store the cluster of ``run`` on this machine; other machines find the journal only in that cluster."""
     if (pin := pins.find(cluster.settings.admin_kubeconfig)) and pin.identity:
-        write_atomically(_directory(cluster) / f"{run}.json", json.dumps(pin.identity._asdict()).encode(), mode=0o600)
+        write_atomically(_file(cluster.name, run), json.dumps(pin.identity._asdict()).encode(), mode=0o600)
 
 
 def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
@@ -39,7 +40,7 @@ def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
             continue
         if isinstance(run.plan, Plan):
             pin.allow(move.new for move in run.plan.endpoint_moves)
-        file = _directory(cluster) / f"{run.name}.json"
+        file = _file(cluster.name, run.name)
         with suppress(OSError, TypeError, ValueError):
             first = pins.PinnedCluster(**json.loads(file.read_bytes()))
             if not pin.is_same(first, now):
@@ -52,5 +53,12 @@ def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
                 )
 
 
-def _directory(cluster: Cluster | CloudCluster) -> Path:
-    return state_dir() / cluster.name / "contexts"
+def forget(cluster: str, runs: Iterable[str]) -> None:
+    """Delete the records of ``runs``, whose journals were deleted."""
+    for run in runs:
+        with suppress(OSError):
+            _file(cluster, run).unlink()
+
+
+def _file(cluster: str, run: str) -> Path:
+    return state_dir() / cluster / "contexts" / f"{run}.json"

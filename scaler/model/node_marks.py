@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pydantic import Field
 
 from scaler.model.base import Value
-from scaler.model.state import Taint
+from scaler.model.state import STARTUP_TAINT, Taint
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -65,7 +65,7 @@ def marks_of(node: Node) -> Marks:
     """Return what people put on ``node``."""
     return Marks(
         labels=_without(_LABELS, node.metadata.labels),
-        taints=tuple(each for each in node.spec.taints if not _TAINTS.match(each.key)),
+        taints=tuple(each for each in node.spec.taints if not _TAINTS.match(each.key) and each.key != STARTUP_TAINT),
         annotations=_without(_ANNOTATIONS, node.metadata.annotations),
     )
 

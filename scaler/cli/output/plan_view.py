@@ -415,13 +415,15 @@ def _control_plane_changes(
     leaving = {host.name for host in plan.leaving}
     staying = [master.name for master in cluster.masters if master.name not in leaving]
     balancers = [each.name for each in driver.balancers(cluster) if each.name not in plan.dead]
-    restarted = {*hosts_of.get("hosts_out_of_service", ()), *hosts_of.get("control_plane_certs_renewed", ())}
+    # A resumed reboot may only put its host back in service.
+    restarted = {*hosts_of.get("hosts_in_service", ()), *hosts_of.get("control_plane_certs_renewed", ())}
+    restarted.update(hosts_of.get("hosts_out_of_service", ()))
     if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and not _adds_etcd(plan)):
         files = ", ".join(plan.balancer_files) or driver.configuration
         change = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
         yield balancers, change
     elif "etcd_lists_rolled" in hosts_of or not restarted.isdisjoint(staying):
-        yield balancers, "disable a master as a backend while it restarts"
+        yield balancers, "disable each master as a backend for its restart, then enable it"
     if "etcd_lists_rolled" in hosts_of:
         changes_etcd = "etcd" in {plan.makes, plan.leaves} or (cluster.own_etcd and (plan.makes or plan.leaves))
         times = f" ({count} times)" if (count := sum(s.step == "etcd_lists_rolled" for s in plan.steps)) > 1 else ""

@@ -21,6 +21,7 @@ from typer._click.globals import get_current_context
 from scaler.cli import typed, unused_options
 from scaler.cli.output import hints
 from scaler.errors import AbortedError, ScalerError
+from scaler.gateways import pins
 from scaler.model.summaries import shown
 
 if TYPE_CHECKING:
@@ -186,7 +187,8 @@ def reporting(
         if context := get_current_context(silent=True):
             for warning in (*typed.check(context), *unused_options.warnings(command, context)):
                 report.warn(warning)
-        yield report
+        with pins.for_command():
+            yield report
     except ScalerError as e:
         report.fail(e)
     except typer.Exit:

@@ -36,7 +36,7 @@ class PodRules:
     def rejection(self, node: Node) -> str:
         """Return why the scheduler does not place the pod on ``node``; empty if it may."""
         spec, labels = self._pod.spec, node.metadata.labels
-        taint = next((each for each in node.spec.taints if not _passes(self._pod, each)), None)
+        taint = next((each for each in node.spec.taints if not tolerates(self._pod, each)), None)
         volume = next((each for each in self._volumes if each.spec.nodes and not each.spec.nodes.selects(node)), None)
         selected = spec.node_selector.items() <= labels.items()
         reasons = (
@@ -79,7 +79,7 @@ def not_evaluated(pod: Pod) -> str:
 
 def tolerates_cordon(pod: Pod) -> bool:
     """Return whether the scheduler places ``pod`` on cordoned nodes too."""
-    return _passes(pod, _CORDONED)
+    return tolerates(pod, _CORDONED)
 
 
 def return_hint(pod: Pod, node: Node) -> str:
@@ -89,7 +89,7 @@ def return_hint(pod: Pod, node: Node) -> str:
         steps.append(f"{name} is cordoned: scaler kubectl -- uncordon {name}")
     # Kubernetes removes its own taints when the node is healthy.
     for taint in node.spec.taints:
-        if not (_passes(pod, taint) or taint.key.startswith("node.kubernetes.io/")):
+        if not (tolerates(pod, taint) or taint.key.startswith("node.kubernetes.io/")):
             steps += [f"{name} is tainted: scaler kubectl -- taint node {name} {taint.key}:{taint.effect}-"]
     for key, value in sorted(spec.node_selector.items() - node.metadata.labels.items()):
         steps.append(f"{name} lacks a label: scaler kubectl -- label node {name} {key}={value} --overwrite")
@@ -98,7 +98,8 @@ def return_hint(pod: Pod, node: Node) -> str:
     return "; ".join(steps)
 
 
-def _passes(pod: Pod, taint: Taint) -> bool:
+def tolerates(pod: Pod, taint: Taint) -> bool:
+    """Return whether the scheduler places ``pod`` on nodes with ``taint`` too."""
     return taint.effect == "PreferNoSchedule" or any(_tolerates(each, taint) for each in pod.spec.tolerations)
 
 
