@@ -1,4 +1,4 @@
-"""A property of every test that runs the engine in its own process: no host is changed that the plan did not name.
+"""A property of every test that runs the engine in the test's process: no host is changed that the plan did not name.
 
 The plan is the first one that the command presented, so later rounds are held to it. Whatever reaches a host counts as
 a change, unless it is listed here as only reading.
