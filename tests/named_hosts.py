@@ -16,7 +16,7 @@ from scaler.cli import run_change
 from scaler.cli.output import plan_view
 from scaler.drivers import power
 from scaler.engine.run import Engine
-from scaler.gateways.kube import Kube
+from scaler.gateways.kube import Kube, resources
 from scaler.plan.plan import Plan
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.kube import FakeKube
@@ -35,13 +35,20 @@ _READS = re.compile(
 
 
 def _named_by(plan: Any, cluster: Any) -> set[str]:
-    names = {host.name for host in plan.hosts}
+    names = {name for host in plan.hosts for name in (host.name, getattr(host, "id", "")) if name}
     if isinstance(plan, Plan):
         names |= {
             *plan.candidates,
             *(name for hosts, _ in plan_view.changed_hosts(plan, plan.steps, cluster) for name in hosts),
         }
     return names
+
+
+def _pool_names(client: object, name: str) -> set[str]:
+    """Return what may be the pool of a node: a plan cannot name the machines that a cloud creates, only their pool."""
+    if type(client) is Kube and (node := client.find(resources.NODES, name)):
+        return set(node["metadata"].get("labels", {}).values())
+    return {name.rpartition("-")[0]}
 
 
 def _written_node(_: Kube, method: str, path: str, *__: Any, **___: Any) -> list[str]:
@@ -102,8 +109,7 @@ class NamedHosts:
         def watching(*args: Any, **options: Any) -> Any:
             if self._running:
                 for name in set(changed(*args, **options)).difference(*self._running):
-                    # A plan cannot name machines that a cloud creates or chooses. It names their pool: web for web-3.
-                    if any(name.rpartition("-")[0] in named for named in self._running):
+                    if not _pool_names(args[0], name).isdisjoint(set().union(*self._running)):
                         continue
                     self.violations.setdefault(
                         name, f"{way.__qualname__}{[a for a in args if isinstance(a, str | list)]}"
