@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.app.session import read_cluster
 from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import GroupSnapshot
-from scaler.gateways import kube
+from scaler.gateways import kube, pins
 from scaler.gateways.kube import JsonObject, Kube, endpoint, resources
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
@@ -36,6 +36,7 @@ class Poller:
         self._cluster = cluster
         endpoint.pin_cluster(cluster)
         self._kube = Kube.connect(cluster.settings.admin_kubeconfig)
+        self._has_answered = False
         # Whether each Node was cordoned when it was last seen without the autoscaler's taint.
         self._cordoned: dict[str, bool] = {}
 
@@ -65,7 +66,11 @@ class Poller:
             endpoint.pin_cluster(self._cluster)
             self._kube = Kube.connect(self._cluster.settings.admin_kubeconfig)
             self._stamp = stamp
+        if not self._has_answered:
+            # The operator may have corrected a kubeconfig that never worked.
+            pins.release(self._cluster.settings.admin_kubeconfig)
         snapshot = GroupSnapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
+        self._has_answered = True
         for node in snapshot.nodes:
             if all(taint.key != TO_BE_DELETED for taint in node.spec.taints):
                 self._cordoned[node.name] = node.spec.unschedulable

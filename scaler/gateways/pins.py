@@ -69,6 +69,12 @@ def keep(path: Path, servers: Iterable[str] = ()) -> None:
         _commands[0].setdefault(str(path.absolute()), Pin()).allow(servers)
 
 
+def release(path: Path) -> None:
+    """Let the next read of the kubeconfig ``path`` choose the cluster again."""
+    if pin := find(path):
+        pin.identity = pin.document = None
+
+
 def find(path: Path) -> Pin | None:
     """Return the command's pin for the kubeconfig ``path``."""
     return _commands[0].get(str(path.absolute())) if _commands else None
