@@ -138,6 +138,7 @@ def test_a_node_carries_its_pool_and_its_failure_domain_from_the_beginning(tmp_p
     assert ours == [
         {"key": "dedicated", "value": "web", "effect": "NoSchedule"},
         {"key": "new", "effect": "NoExecute"},
+        {"key": "startup-taint.cluster-autoscaler.kubernetes.io/scaler-joining", "effect": "NoSchedule"},
     ]
     assert "n1 carries scaler.dev/pool=web" in STEP.describe(fakes.context.plan, fakes.context.cluster.settings)[2]
 
