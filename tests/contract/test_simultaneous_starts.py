@@ -34,7 +34,8 @@ class Controller(Runner):
     """Runs plans that need only the API, and appends their events to a file that all controllers share."""
 
     def __init__(self, kubeconfig: Path, log: Path) -> None:
-        self.cluster = SimpleNamespace(name="prod", settings=SimpleNamespace(lease_seconds=60))
+        settings = SimpleNamespace(lease_seconds=60, admin_kubeconfig=kubeconfig)
+        self.cluster = SimpleNamespace(name="prod", settings=settings)
         self.clock, self._kube, self._log = SystemClock(), Kube.connect(kubeconfig), log
 
     @property

@@ -111,6 +111,8 @@ def test_a_person_gets_one_screen(status: StatusCommand) -> None:
 def test_with_the_api_server_stopped_etcd_and_hosts_are_shown(status: StatusCommand) -> None:
     with status.stopped("m1", "kube-apiserver"):
         seen = status.inspect()
+    # These exit if their lease has expired meanwhile, and must not start again during the next test.
+    status.cluster.hosts["m1"].exec(["systemctl", "restart", "kube-controller-manager", "kube-scheduler"])
     assert (seen.code, seen.data["nodes"], seen.data["api"]) == (4, None, False)
     assert [member["healthy"] for member in seen.data["etcd"]["members"]] == [True]
     assert set(seen.data["hosts"].values()) == {""}
