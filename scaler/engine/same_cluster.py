@@ -43,7 +43,9 @@ def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
         file = _file(cluster.name, run.name)
         with suppress(OSError, TypeError, ValueError):
             first = pins.PinnedCluster(**json.loads(file.read_bytes()))
-            if not pin.is_same(first, now):
+            # A self-managed cluster may have been built again at its address, with a new CA.
+            rebuilt = isinstance(plan, Plan) and first.server == now.server and not (plan.resumes or plan.rolls_back)
+            if not rebuilt and not pin.is_same(first, now):
                 switch = shlex.join(["kubectl", f"--kubeconfig={path}", "config", "use-context", first.context])
                 raise InputError(
                     f"run {run.name} began in context {first.context} ({first.server}), but {path} now has another "
