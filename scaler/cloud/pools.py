@@ -8,6 +8,7 @@ from pydantic import ValidationError
 
 from scaler.cloud import recipes
 from scaler.cloud.machines import members, prepaid_warnings
+from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.remove_nodes import node_uids, read_state
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError
@@ -53,6 +54,7 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
     recipes.must_be_deletable(pool)
     state = read_state(session)
     instances = session.cloud.instances(pool)
+    must_have_own_nodes(session, instances, state.nodes)
     names = [node.name for node in members(pool, instances, state.nodes)]
     drained = check_drain(session, state, names, drain)
     plan = recipes.delete(session.name, pool, seen=node_uids(state, names), pods=drained.pods, drain=drain)

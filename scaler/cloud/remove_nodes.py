@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud import cluster_autoscaler, rebalancing, recipes
 from scaler.cloud.machines import Machines
+from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.recipes import MachineRemoval
 from scaler.cloud.session import api_version
 from scaler.engine import unknown_names
@@ -57,6 +58,7 @@ def prepare(
     if known is None:
         for pool in {machine.pool for machine in found.values()}:
             recipes.must_be_idle(machines.pools[pool])
+            must_have_own_nodes(session, machines.in_pool(machines.pools[pool]), state.nodes)
     plan = _plan(session, found, machines, state, None, drain, max_unavailable, autoscaler)
     unknown = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
     return plan.model_copy(update={"present": absent, "warnings": (*unknown, *plan.warnings)})

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, recipes, remove_nodes
 from scaler.cloud.machines import counted, must_match_nodes, nodes_of, without_stopped
+from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.steps import count_nodes
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import GuardError, InputError
@@ -112,6 +113,7 @@ def _plan_shrink(
         )
     drain = options.drain.model_copy(update={"respect_annotations": True})
     state = remove_nodes.read_state(session)
+    must_have_own_nodes(session, list(present.values()), state.nodes)
     workload = read_workload(session, state)
     candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in present.items()]
     rules = ChoiceRules(drain, domains_first=True, cautious=options.partial_shrink)

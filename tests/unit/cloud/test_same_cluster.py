@@ -23,7 +23,7 @@ from scaler.autoscaler import poller
 from scaler.cli.output.report import Output, reporting
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
-from scaler.gateways.kube import endpoint, kubeconfig, lease, manifests, nodes
+from scaler.gateways.kube import endpoint, kubeconfig, lease, manifests, nodes, resources
 from scaler.gateways.local.scaler_process import ScalerProcess
 from tests.fakes.kube import FakeKube, Request, Status
 from tests.messages import naming
@@ -188,6 +188,8 @@ def interrupt(managed: Managed) -> None:
 @pytest.mark.parametrize("argv", [("runs", "resume", "--yes"), ("runs", "resume", "--plan"), REMOVE], ids=" ".join)
 def test_a_run_is_not_continued_in_another_cluster(managed: Managed, two: Two, argv: tuple[str, ...]) -> None:
     interrupt(managed)
+    # With the same Nodes in both, only the record of the run shows the difference.
+    two.test.api = managed.api
     two.switch()
     error = managed.scaler(*argv, exit_code=3)["error"]
     assert (error["message"], error["hint"]) == (naming(two.prod.address), naming("use-context prod"))
@@ -195,6 +197,38 @@ def test_a_run_is_not_continued_in_another_cluster(managed: Managed, two: Two, a
     two.write(renamed=two.prod)
     managed.scaler("runs", "resume", "--yes")
     assert managed.api.evicted == ["shop"]
+
+
+@pytest.mark.parametrize("other_nodes", [0, 1])
+@pytest.mark.parametrize(
+    "command", ["remove-node {machine}", "scale --pool web --to 1", "pool delete web", "pool replace web web2"]
+)
+def test_a_command_that_begins_in_another_context_terminates_nothing(
+    managed: Managed, two: Two, command: str, other_nodes: int
+) -> None:
+    managed.cloud.add("db", 1)
+    for number in range(other_nodes):
+        two.test.api.add_node(f"other-{number}")
+    two.switch()
+    argv = command.format(machine=managed.cloud.instances(managed.cloud.pools()[0])[0].id).split()
+    assert managed.scaler(*argv, "--yes", exit_code=5)["error"]["message"] == naming("context test")
+    assert managed.cloud.writes == []
+
+
+def test_a_pool_whose_machines_never_joined_can_be_deleted(managed: Managed) -> None:
+    managed.cloud.add("web", 1)
+    managed.cloud.add("broken", 1)
+    managed.api.delete(resources.NODES, [next(name for name in managed.api.of("Node") if "broken" in name)])
+    managed.scaler("pool", "delete", "broken", "--yes")
+    assert list(managed.layout()) == ["web"]
+
+
+def test_the_hint_lets_a_cluster_without_any_node_shrink(managed: Managed) -> None:
+    managed.cloud.add("web", 2)
+    managed.api.delete(resources.NODES, list(managed.api.of("Node")))
+    argv = ("scale", "--pool", "web", "--to", "0", "--plan")
+    option = managed.scaler(*argv, exit_code=5)["error"]["hint"].split()[-1]
+    assert managed.scaler(*argv, option)["data"]["plan"]["wants"]["size"] == 0
 
 
 def test_the_hint_lets_a_run_continue_at_a_new_address(managed: Managed, two: Two) -> None:

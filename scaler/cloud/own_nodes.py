@@ -1,0 +1,32 @@
+"""Refuse a kubeconfig of another cluster: there, each machine seems to have no Node and to need no drain."""
+
+from __future__ import annotations
+
+import shlex
+from typing import TYPE_CHECKING
+
+from scaler.cloud.machines import nodes_of
+from scaler.errors import GuardError
+from scaler.gateways import pins
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.cloud.session import CloudSession
+    from scaler.model.pools import Instance
+    from scaler.model.state import Node
+
+
+def must_have_own_nodes(session: CloudSession, instances: Sequence[Instance], nodes: Sequence[Node]) -> None:
+    """Raise GuardError if one of a pool's ``instances`` runs, and none of ``nodes`` is on a machine of any pool."""
+    if all(each.state != "running" for each in instances) or nodes_of(instances, nodes):
+        return
+    if any(nodes_of(session.cloud.instances(pool), nodes) for pool in session.cloud.pools()):
+        return
+    path = session.cluster.settings.admin_kubeconfig
+    where = f"context {pin.identity.context} of {path}" if (pin := pins.find(path)) and pin.identity else path
+    raise GuardError(
+        f"no machine of cluster {session.name} has a node in {where}, so none can be drained",
+        hint=f"check the current context: {shlex.join(['kubectl', f'--kubeconfig={path}', 'config', 'get-contexts'])}; "
+        "only if it is right and no machine has joined, scale the pool down with --provider-picks",
+    )
