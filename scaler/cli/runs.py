@@ -323,7 +323,7 @@ def prune(
     with reporting("runs prune", output) as report:
         from scaler.app.session import read_any
         from scaler.cli.output import runs_view
-        from scaler.engine import history, lock, same_cluster
+        from scaler.engine import history, lock, run_clusters
         from scaler.engine import prune as engine_prune
         from scaler.engine.shared import index
         from scaler.model import durations
@@ -348,7 +348,7 @@ def prune(
                 confirm(report, yes=yes)
                 engine_prune.delete(pruning.delete)
                 index.forget(name, [each.name for each in pruning.delete])
-                same_cluster.forget(name, [each.name for each in pruning.delete])
+                run_clusters.forget(name, [each.name for each in pruning.delete])
         data = runs_view.pruning_data(pruning, deleted=deleted)
         report.result(data, partial(runs_view.show_pruned, pruning, deleted=deleted))
 

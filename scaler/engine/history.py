@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ValidationError
 
 from scaler import steps
+from scaler.engine import run_clusters
 from scaler.engine.journal import Reader, copies_dir, is_open, journal_paths
 from scaler.engine.shared import index
 from scaler.engine.undo import commit_reason, has_undo
@@ -247,12 +248,14 @@ class Run:
 
 
 def runs(cluster: str) -> list[Run]:
-    """Return all runs on ``cluster``, oldest first, including those whose journal cannot be read."""
+    """Return all runs on ``cluster`` since it was built, oldest first, including those whose journal cannot be read."""
     while True:
         found = [read(path) for path in journal_paths(cluster)]
         # If journals were pruned meanwhile, a run may have been read without the later one that finished it.
         if all(os.path.lexists(run.path) for run in found):
-            return _merged(found, copies_dir(cluster), index.read(cluster))
+            # Only a self-managed cluster can be built again at its address.
+            own = (r for r in found if not (isinstance(r.plan, Plan) and run_clusters.was_rebuilt(cluster, r.name)))
+            return _merged(own, copies_dir(cluster), index.read(cluster))
 
 
 def _merged(found: Iterable[Run], copies: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
@@ -571,6 +574,11 @@ class History:
 def abandon_hint(run: str) -> str:
     """Return how to give up the unfinished ``run``."""
     return f"to give the run up: scaler runs abandon {run}"
+
+
+def finish_or_abandon_hint(run: str) -> str:
+    """Return both ways out of the unfinished ``run`` that need no rollback; ``run`` may be followed by options."""
+    return f"to finish the run: scaler runs resume {run}; {abandon_hint(run)}"
 
 
 def must_not_be_abandoned(run: Run, all_runs: Iterable[Run]) -> None:

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from scaler.engine import history, lock, pod_admission, same_cluster
+from scaler.engine import history, lock, pod_admission, run_clusters
 from scaler.engine.events import Event
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.journal import Journal, is_open, run_names, runs_dir
@@ -127,7 +127,7 @@ class Runner(Protocol):
         with interrupts.listening(), closing(Journal(self.name, run, f"{process.user}@{process.host}")) as journal:
             lock.note_run(self.name, run)
             with self._fenced(plan, run, context, observers):
-                same_cluster.record(self.cluster, run)
+                run_clusters.record(self.cluster, run)
                 uploader = Uploader(self.name, context, journal, self.shared)
                 try:
                     outcome = act(Engine(context, [journal, uploader, *observers], interrupts, run=run, before=before))

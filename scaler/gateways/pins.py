@@ -25,6 +25,10 @@ class PinnedCluster(NamedTuple):
     server: str
     ca_keys: Sequence[str]
 
+    def shares_ca(self, other: PinnedCluster) -> bool:
+        """Return whether both have a CA in common, or neither has any."""
+        return not (self.ca_keys or other.ca_keys) or not set(self.ca_keys).isdisjoint(other.ca_keys)
+
 
 @dataclass
 class Pin:
@@ -44,8 +48,7 @@ class Pin:
     def is_same(self, old: PinnedCluster, new: PinnedCluster) -> bool:
         """Return whether both are one cluster. Clusters may share a CA, or the address of a tunnel."""
         may_move = self.servers is None or new.server.removeprefix("https://").rstrip("/") in self.servers
-        same_ca = not (old.ca_keys or new.ca_keys) or not set(old.ca_keys).isdisjoint(new.ca_keys)
-        return same_ca and (new.server == old.server or may_move)
+        return old.shares_ca(new) and (new.server == old.server or may_move)
 
 
 # For the running command, the pins by the path of their kubeconfig.
@@ -80,7 +83,12 @@ def find(path: Path) -> Pin | None:
     return _commands[0].get(str(path.absolute())) if _commands else None
 
 
+def identities() -> dict[str, PinnedCluster]:
+    """Return the clusters that the command has read so far, by the path of their kubeconfig."""
+    return {path: pin.identity for pins in _commands[:1] for path, pin in pins.items() if pin.identity}
+
+
 def environment() -> dict[str, str]:
     """Return the variable that passes the pins on to another scaler; it has no credentials."""
-    known = {path: pin.identity for pins in _commands[:1] for path, pin in pins.items() if pin.identity}
+    known = identities()
     return {VARIABLE: json.dumps(known)} if known else {}
