@@ -193,13 +193,20 @@ class Session(Runner):
         plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), makes=makes, dead=dead)
         return self.context(plan)
 
+    @property
+    def skipped_balancers(self) -> dict[str, str]:
+        """Return the load balancers that were found to be down, with the reason."""
+        return {name: error.message for name, error in self.balancers_down.items()}
+
     def with_balancers(self, plan: Plan) -> Plan:
         """Check the load balancers that ``plan`` uses; return it with the warnings, and the files that it edits."""
         if not balancer_checks.uses_balancers(plan):
             return plan
         context = self.context(plan)
         warnings = (*plan.warnings, *(() if plan.without_api else balancer_checks.inspect(context)))
-        return balancer_files.add_to_plan(context, self.ssh).model_copy(update={"warnings": warnings})
+        return balancer_files.add_to_plan(context, self.ssh).model_copy(
+            update={"warnings": warnings, "skipped": self.skipped_balancers}
+        )
 
     def check(self, plan: AnyPlan) -> None:
         """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.

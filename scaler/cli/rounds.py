@@ -78,6 +78,7 @@ def _report(report: Report, rounds: Sequence[tuple[Plan, Outcome | None]], error
         data["plan"] |= first.model_dump(mode="json", include={"candidates"})
     # An empty last plan names the hosts that are left as they are.
     data["warnings"] = [*(x for each in results for x in each["warnings"]), *(last.warnings if last.empty else ())]
+    data["later"] |= last.skipped if last.empty else {}
     if error and (data["removed"] or data["rebooted"]) and not isinstance(error, AbortedError):
         error = PartialError(error.message, hint=error.hint)
 

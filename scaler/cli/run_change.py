@@ -55,7 +55,7 @@ def on_hosts(report: Report, known: Cluster, doing: str, *, of_a_run: bool = Fal
     from scaler.app.runs.checkout import explaining_refusals
     from scaler.app.session import changing
 
-    with changing(known, doing) as session, explaining_refusals(session):
+    with changing(known, _with_plan(report, doing)) as session, explaining_refusals(session):
         session.prepare = report.prepare
         if not of_a_run:
             warn_of_unfinished(report, known.name)
@@ -63,6 +63,10 @@ def on_hosts(report: Report, known: Cluster, doing: str, *, of_a_run: bool = Fal
         for warning in session.warnings:
             report.warn(warning)
         yield session
+
+
+def _with_plan(report: Report, doing: str) -> str:
+    return f"{doing} --plan" if report.plan_only else doing
 
 
 def change_hosts(report: Report, cluster: str, doing: str, prepare: Callable[[Session], Plan]) -> None:
@@ -95,7 +99,7 @@ def in_cloud(report: Report, known: CloudCluster, doing: str, *, of_a_run: bool 
     from scaler.cloud.session import CloudSession
     from scaler.engine.lock import locked
 
-    with locked(known.name, doing):
+    with locked(known.name, _with_plan(report, doing)):
         session = CloudSession(known)
         # The last run may have left the rebalancing of zones suspended, although it is finished.
         session.begin_planning(newest=1)

@@ -159,7 +159,7 @@ def add_node(
             raise InputError(
                 "name the hosts that become workers"
                 if not pool
-                else f"{cluster} is a binary cluster, --pool is not for it",
+                else f"{cluster} is a self-managed cluster, --pool is not for it",
                 hint="scaler add-node HOST; or take any host on standby: scaler scale --workers +1",
             )
         # Code that connects to hosts is only imported if the cluster has hosts of its own.
@@ -328,7 +328,7 @@ def scale(
         known = read_managed(cluster)
         if known is None:
             clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
-            _refuse({**clouds, "--provider-picks": provider_picks}, f"{cluster} is a binary cluster")
+            _refuse({**clouds, "--provider-picks": provider_picks}, f"{cluster} is a self-managed cluster")
             _require_one_size(pool, to, workers)
             how = use_case.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
             _scale_hosts(report, cluster, pool or None, to or workers, how)

@@ -20,6 +20,12 @@ def _size(given: object) -> int | str:
     return found[1] + found[2] if found[1] else int(found[2])
 
 
+def _number_or_share(given: object) -> str:
+    if not re.fullmatch(NUMBER_OR_SHARE, str(given)):
+        raise ValueError("is not a number or a share above 0, like 3 or 20%")
+    return str(given)
+
+
 Size = Annotated[int | str, BeforeValidator(_size)]
 """A number of nodes; or as text with a sign, that many more or fewer."""
 
@@ -127,7 +133,7 @@ class Repair(_DrainingAction):
     do: Literal["repair"]
     pool: Word | None = None
     after: Seconds | None = Field(default=None, ge=1)
-    max_unhealthy: Annotated[str, Field(pattern=f"^({NUMBER_OR_SHARE})$"), BeforeValidator(str)] | None = None
+    max_unhealthy: Annotated[str, BeforeValidator(_number_or_share)] | None = None
     allow_untested: bool = False
     boot_timeout: Seconds | None = Field(default=None, ge=1)
 

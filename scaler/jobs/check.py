@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
@@ -21,8 +22,9 @@ from scaler.model.inventory import Cluster
 from scaler.plan.standby import pool_title
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
 
+    from scaler.jobs.actions import Action
     from scaler.jobs.model import Job, NamedJob, Window
     from scaler.model.clouds import CloudCluster
 
@@ -49,6 +51,8 @@ def check(cluster: Cluster | CloudCluster, now: datetime) -> tuple[list[InputErr
             mistakes.append(InputError(f"{where}: {e.message}", hint=e.hint))
         warnings += [f"{where} can never run as written: {why}" for why in reasons]
         warnings += [f"{where}: {what}" for what in _empty_values(named.job)]
+        if (command := named.job.guards.no_alert) and not shutil.which(command[0]):
+            warnings.append(f"{where} cannot run on this machine: no_alert needs the program {command[0]}")
     return mistakes, warnings
 
 
@@ -110,14 +114,10 @@ def _inventory_problems(job: Job, cluster: Cluster) -> Iterator[str]:
     """Yield what the hosts of ``cluster`` make impossible; raises InputError for an unknown pool."""
     action, guards = job.action, job.guards
     find_pool(cluster, getattr(action, "pool", None))
-    standby = {host.name for host in cluster.standby}
-    for name in getattr(action, "hosts", ()):
-        if (host := cluster.host_named(name)) is None:
-            yield f"{name} is not in {cluster.hosts_file}"
-        elif isinstance(action, AddNode | RemoveNode) and host in cluster.masters:
-            yield f"{name} is a master, and {action.do} is for workers"
     masters = cluster.masters if cluster.settings.masters_are_nodes else ()
-    nodes = len(standby | {host.name for host in (*masters, *cluster.workers)})
+    possible = {host.name for host in (*masters, *cluster.workers, *cluster.standby)}
+    yield from _host_problems(action, cluster, possible)
+    nodes = len(possible)
     if isinstance(action, Scale):
         hosts = len(cluster.working(action.pool)) + len(cluster.waiting(action.pool))
         yield from _size_problems(action, cluster, hosts)
@@ -131,6 +131,16 @@ def _inventory_problems(job: Job, cluster: Cluster) -> Iterator[str]:
             yield f"it reboots {count} hosts, and max_change is {guards.max_change}"
     if guards.min_ready and guards.min_ready > nodes:
         yield f"min_ready is {guards.min_ready}, and at most {nodes} nodes can count as Ready"
+
+
+def _host_problems(action: Action, cluster: Cluster, nodes: Collection[str]) -> Iterator[str]:
+    for name in getattr(action, "hosts", ()):
+        if (host := cluster.host_named(name)) is None:
+            yield f"{name} is not in {cluster.hosts_file}"
+        elif isinstance(action, AddNode | RemoveNode) and host in cluster.masters:
+            yield f"{name} is a master, and {action.do} is for workers"
+        elif isinstance(action, RemoveNode | VerifyNodes) and host.name not in nodes:
+            yield f"{name} is not a node"
 
 
 def _size_problems(action: Scale, cluster: Cluster, hosts: int) -> Iterator[str]:

@@ -30,7 +30,7 @@ from scaler.jobs import argv as job_argv
 from scaler.jobs import certificates, limits, relative, schedule, shared_runs, unfinished
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
-from scaler.jobs.actions import Certs, Reboot, Repair, ShowStatus
+from scaler.jobs.actions import Certs, Reboot, Repair, SaveSnapshot, ShowStatus
 from scaler.jobs.history import CommandRecord, JobRecord, Totals
 from scaler.model.certificates import CertificateList
 from scaler.model.durations import as_text
@@ -147,8 +147,9 @@ def work(run: JobRun, previous: Sequence[JobRecord], journals_error: ScalerError
             _resume(run)
             # The resumed run has applied a relative size.
             if not (run.relative_size and run.record.resumed):
-                _check_change(run)
-                _run_action(run)
+                action = _remaining_action(run)
+                _check_change(run, action)
+                _run_action(run, action)
             error = run.stuck if run.stuck and _own_runs(run) else None
         except ScalerError as e:
             error = e
@@ -244,15 +245,14 @@ def _resume(run: JobRun) -> None:
             run.stuck = error
 
 
-def _check_change(run: JobRun) -> None:
+def _check_change(run: JobRun, action: Action) -> None:
     """Raise GuardError if the change is too large, leaves too few Ready nodes, or an unfinished run blocks it.
 
     It is only planned if a guard needs that.
     """
-    guards, others = run.named.job.guards, _blockers(run) if run.named.job.action.changes else []
+    guards, others = run.named.job.guards, _blockers(run) if action.changes else []
     if guards.max_change is None and guards.min_ready is None and not others:
         return
-    action = _remaining_action(run)
     result = _call(run, job_argv.plan(action, str(run.directory)))
     if result.exit_code:
         raise _error(result, "planning failed")
@@ -268,14 +268,14 @@ def _check_change(run: JobRun) -> None:
         raise GuardError(why, hint=f"see scaler {shlex.join(job_argv.plan(action, str(run.directory))[:-2])}")
 
 
-def _run_action(run: JobRun) -> None:
+def _run_action(run: JobRun, action: Action) -> None:
     """Run the action, with retries if the job has any.
 
     If it still fails, roll back incomplete runs if the job says so.
     """
     failure = run.named.job.on_failure
     tries = failure.retry
-    error = _attempt(run, _remaining_action(run))
+    error = _attempt(run, action)
     while error is not None and tries and error.exit_code not in _FINAL and not run.interrupts.count and not run.late:
         tries -= 1
         run.say(f"{error.message}; retrying in {as_text(failure.after)}")
@@ -285,9 +285,9 @@ def _run_action(run: JobRun) -> None:
             _must_be_due(run, ())
             _check_guards(run)
             _resume(run)
-            if _blockers(run):
-                _check_change(run)
             action = _remaining_action(run)
+            if _blockers(run):
+                _check_change(run, action)
         except ScalerError as e:
             error.hint = f"not retried: {e.message}"
             break
@@ -325,6 +325,8 @@ def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
     """Return the error in the result of the action, or None if it succeeded."""
     _record_changes(run, result)
     action, data = run.named.job.action, result.data
+    if isinstance(action, SaveSnapshot) and data.get("snapshot"):
+        run.say(f"saved {data['snapshot']}")
     if isinstance(action, ShowStatus) and data:
         try:
             run.health, run.health_is_current = job_guards.health(data), True

@@ -47,12 +47,11 @@ def must_not_overlap(others: Iterable[Blocker], hosts: Iterable[str], plan: Mapp
         if own and blocked.isdisjoint(wanted):
             continue
         what = shown(host_list(sorted(own & wanted or blocked & wanted))) if own else "all nodes"
-        resume = f"to finish the run: scaler runs resume {run.name} --cluster {cluster}"
-        abandon = f"{history.abandon_hint(run.name)} --cluster {cluster}"
+        ways_out = history.finish_or_abandon_hint(f"{run.name} --cluster {cluster}")
         raise GuardError(
             f"unfinished: {run.name} ({run.change}, {f'job {run.job}' if run.job else 'by hand'}) "
             f"blocks changes of {what}",
-            hint=run.repair_hint if run.problem else f"{resume}; {abandon}",
+            hint=run.repair_hint if run.problem else ways_out,
         )
 
 

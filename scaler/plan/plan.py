@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 
 # The changes that neither add nor remove hosts, and yet leave them incomplete if they are interrupted.
 RESUMED_IN_PLACE = frozenset({"certs renew", "reboot"})
+# The commands that add hosts to a group, and that remove them from it.
+ADD_COMMANDS = {"workers": "add-node", "masters": "add-master", "etcd": "add-etcd"}
+REMOVE_COMMANDS = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
 
 
 class FromModel(Value):
@@ -221,7 +224,7 @@ class Plan(AnyPlan):
     the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
     ``endpoint_moves`` are the changes of scaler's own settings that name a leaving master. ``balancer_files`` are the
     files of existing load balancers that are edited. ``candidates`` are the hosts that later runs of the same command
-    may change.
+    may change. ``skipped`` are hosts that need a change and do not get it, with the reason; journals lack them.
     """
 
     hosts: tuple[Host, ...]
@@ -244,6 +247,7 @@ class Plan(AnyPlan):
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
     candidates: Candidates = Field(default={}, exclude_if=lambda hosts: not hosts)
+    skipped: dict[str, str] = Field(default={}, exclude=True)
 
     @property
     def named_hosts(self) -> set[str]:

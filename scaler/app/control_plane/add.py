@@ -59,6 +59,7 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     later = repair.balancer_warnings(context.plan, cluster, context.balancers_down)
     plan = repair.plan(change, cluster, hosts, wrong, all_ready=not down, later=later)
+    plan = plan.model_copy(update={"skipped": session.skipped_balancers})
     return balancer_files.add_to_plan(session.context(plan), session.ssh)
 
 

@@ -15,6 +15,7 @@ from scaler.gateways.parallel import Threads
 from scaler.model import versions
 from scaler.plan import etcd_versions
 from scaler.plan.membership import RowKind
+from scaler.plan.plan import ADD_COMMANDS
 from scaler.plan.recipes.add_master import MasterBuild
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
@@ -31,9 +32,6 @@ if TYPE_CHECKING:
     from scaler.plan.membership import MembershipTable
     from scaler.plan.plan import ExistingNodes
     from scaler.preflight import Finding
-
-
-_COMMANDS = {"masters": "add-master", "etcd": "add-etcd"}
 
 
 class ClusterSnapshot(NamedTuple):
@@ -63,7 +61,7 @@ def inspect(
     """
     session.require_local_files()
     cluster = session.cluster
-    must_be_possible(cluster, _COMMANDS[becomes])
+    must_be_possible(cluster, ADD_COMMANDS[becomes])
     addresses.must_be_known([*hosts, *lost, *cluster.control_plane.values()])
     installer = session.installer.masters
     installer.check_local_files(cluster, hosts, becomes, session.clock.now())
@@ -127,7 +125,7 @@ def _inspect_cluster(
     try:
         state = kube.inspect(session.kube)
     except UnreachableError:
-        balancer_checks.explain_outage(session.context_for_planning(_COMMANDS[becomes]))
+        balancer_checks.explain_outage(session.context_for_planning(ADD_COMMANDS[becomes]))
         raise
     if becomes == "masters":
         check_version_skew(cluster, state)
@@ -140,7 +138,7 @@ def _inspect_cluster(
     session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     running = parity.RunningHosts(session, becomes, lost)
     dead = tuple(host.name for host in lost)
-    context = session.context_for_planning(_COMMANDS[becomes], (*hosts, *lost), makes=becomes, dead=dead)
+    context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), makes=becomes, dead=dead)
     with balancer_checks.as_preflight_error():
         # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
         table = membership.inspect(context, everywhere=not cluster.own_etcd, configured=True)

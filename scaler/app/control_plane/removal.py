@@ -27,6 +27,7 @@ from scaler.gateways.parallel import Threads
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
 from scaler.plan import health, quorum
+from scaler.plan.plan import REMOVE_COMMANDS
 from scaler.plan.recipes import remove_master
 from scaler.plan.recipes.remove_master import Removal
 from scaler.plan.refused import must_be_possible
@@ -46,7 +47,6 @@ if TYPE_CHECKING:
 
 # The API may not answer for a moment after a load balancer lost a master, or while a VIP moves.
 API_SECONDS = 30.0
-COMMANDS = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
 RESTORE = (
     "without quorum no member can be removed and nothing can be written. Bring one of the failed members back if you "
     "can. Otherwise, on the member whose data is newest (etcdctl endpoint status --write-out=table, RAFT "
@@ -74,7 +74,7 @@ def inspect(
     """
     session.require_local_files()
     cluster = session.cluster
-    must_be_possible(cluster, COMMANDS[group])
+    must_be_possible(cluster, REMOVE_COMMANDS[group])
     addresses.must_be_known(cluster.control_plane.values())
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     hosts = choose(cluster, names, group)
@@ -90,7 +90,7 @@ def inspect(
             state = kube.inspect(remaining.kube)
         except UnreachableError:
             if not dead or joining or absent or voting != {host.name for host in hosts} or _api_answers(remaining):
-                balancer_checks.explain_outage(remaining.context_for_planning(COMMANDS[group]))
+                balancer_checks.explain_outage(remaining.context_for_planning(REMOVE_COMMANDS[group]))
                 raise
             return _without_api(session, etcd, hosts, group)
         staying = [master for master in cluster.masters if master not in hosts]
@@ -171,10 +171,10 @@ def choose(cluster: Cluster, names: Sequence[str], group: Group) -> tuple[Host, 
     for name in names:
         if names.count(name) > 1:
             raise InputError(f"{name} is given twice")
-        other = next((g for g in COMMANDS if any(name == host.name for host in getattr(cluster, g))), "")
+        other = next((g for g in REMOVE_COMMANDS if any(name == host.name for host in getattr(cluster, g))), "")
         if name not in members and other:
             raise InputError(
-                f"{name} is one of the {other} in {cluster.hosts_file}", hint=f"scaler {COMMANDS[other]} {name}"
+                f"{name} is one of the {other} in {cluster.hosts_file}", hint=f"scaler {REMOVE_COMMANDS[other]} {name}"
             )
     return tuple(members[name] for name in names if name in members)
 
@@ -247,7 +247,7 @@ def _members_must_be_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
 
 def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> MembershipTable:
     names = tuple(host.name for host in hosts) if dead else ()
-    context = session.context_for_planning(COMMANDS[group], hosts, makes=group, dead=names)
+    context = session.context_for_planning(REMOVE_COMMANDS[group], hosts, makes=group, dead=names)
     with balancer_checks.as_preflight_error():
         return membership.inspect(context, everywhere=False, configured=True)
 

@@ -72,17 +72,18 @@ class _Broken(NamedTuple):
 
 @dataclass
 class _Triage:
-    """The unhealthy workers: ``due`` for repair, ``refused`` with an error, or skipped with ``warnings``."""
+    """The unhealthy workers: ``due`` for repair, ``refused`` with an error, or ``skipped`` with the reason."""
 
     due: list[_Broken] = field(default_factory=list)
     refused: dict[str, ScalerError] = field(default_factory=dict)
+    skipped: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
 
     @property
     def lines(self) -> list[str]:
-        """Return the refusals and the warnings."""
+        """Return the refusals, the skipped workers and the warnings."""
         errors = (f"{name} is not Ready and cannot be repaired: {e.with_hint}" for name, e in self.refused.items())
-        return [*errors, *self.warnings]
+        return [*errors, *(f"{name} is {why}" for name, why in self.skipped.items()), *self.warnings]
 
 
 def next_plan(
@@ -119,7 +120,15 @@ def next_plan(
     if triage.refused:
         guarded = all(isinstance(e, GuardError) for e in triage.refused.values())
         raise (GuardError if guarded else PreflightError)(as_lines(triage.lines))
-    return Plan(change=reboot.REPAIR, cluster=cluster.name, hosts=(), steps=(), warnings=tuple(triage.lines), makes="")
+    return Plan(
+        change=reboot.REPAIR,
+        cluster=cluster.name,
+        hosts=(),
+        steps=(),
+        warnings=tuple(triage.lines),
+        makes="",
+        skipped={name: f"it is {why}" for name, why in triage.skipped.items()},
+    )
 
 
 def _unfinished_runs(session: Session) -> dict[str, history.Run]:
@@ -167,11 +176,9 @@ def _triage(
         if skipped and name in tried:
             triage.refused[name] = PreflightError(skipped, hint="scaler status")
         elif skipped:
-            triage.warnings.append(f"{name} is not Ready and is skipped: {skipped}")
+            triage.skipped[name] = f"not Ready and is skipped: {skipped}"
         elif now < at and name not in tried:
-            triage.warnings.append(
-                f"{name} is not Ready; it is repaired if that lasts until {at:%Y-%m-%d %H:%M:%S} UTC"
-            )
+            triage.skipped[name] = f"not Ready; it is repaired if that lasts until {at:%Y-%m-%d %H:%M:%S} UTC"
         else:
             due[name] = _Broken(hosts[name], node, rebooted=bool(rebooted), answers=False)
     answers = on_each([hosts[name] for name in due], lambda h: _inspect(session, h, due[h.name].node, triage.warnings))

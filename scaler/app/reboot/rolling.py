@@ -130,4 +130,5 @@ def _plan(
         seen={n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()},
         pods=tuple(pods),
         reboot=how,
+        skipped=session.skipped_balancers,
     )

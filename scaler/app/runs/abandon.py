@@ -12,7 +12,7 @@ from scaler.engine import history, same_cluster
 from scaler.engine.runner import new_run_id
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes
-from scaler.plan.plan import Plan
+from scaler.plan.plan import ADD_COMMANDS, REMOVE_COMMANDS, Plan
 from scaler.plan.pool_plan import PoolPlan, Wants
 from scaler.steps.etcd.health import peer_url
 from scaler.steps.host_identity import LEAVING_ANNOTATION
@@ -26,9 +26,6 @@ if TYPE_CHECKING:
     from scaler.engine.runner import Runner
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
-
-_ADD = {"workers": "add-node", "masters": "add-master", "etcd": "add-etcd"}
-_REMOVE = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
 
 
 class Abandonment(NamedTuple):
@@ -89,7 +86,7 @@ def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collecti
     new = [host for host in plan.joining if plan.makes != "workers" and host.name in busy and host.name not in listed]
     for member in session.etcd.members() if new else ():
         for host in (host for host in new if peer_url(host) in member.peer_urls):
-            group, remove = session.cluster.group_name(plan.makes), f"scaler {_REMOVE[plan.makes]} {host.name}"
+            group, remove = session.cluster.group_name(plan.makes), f"scaler {REMOVE_COMMANDS[plan.makes]} {host.name}"
             lost = f"; if the host is lost, put it under '{group}' in the inventory, then run: {remove} --dead"
             raise GuardError(
                 f"run {run.name} cannot be given up: {host.name} is a member of etcd, but not in the inventory",
@@ -108,7 +105,7 @@ def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> str:
         return f"if the host is lost: scaler replace-node {name} --dead"
     if plan.removes(host):
         dead = " --dead" if name in plan.dead else ""
-        return f"its removal is incomplete; to finish it: scaler {_REMOVE[plan.leaves]} {name}{dead}"
+        return f"its removal is incomplete; to finish it: scaler {REMOVE_COMMANDS[plan.leaves]} {name}{dead}"
     given = name if name in cluster.hosts() else f"{host.connection.address} --name {name}"
-    command = "scaler init" if plan.creates_cluster else f"scaler {_ADD[plan.makes]} {given}"
+    command = "scaler init" if plan.creates_cluster else f"scaler {ADD_COMMANDS[plan.makes]} {given}"
     return f"its join is incomplete; to finish it: {command}"

@@ -123,11 +123,13 @@ def _failure(policy: Mapping[str, Any]) -> str:
 
 def show_record(record: JobRecord) -> None:
     """Print the result of a job's run, if it succeeded."""
-    changed = [f"added {', '.join(record.added)}"] if record.added else []
-    changed += [f"removed {', '.join(record.removed)}"] if record.removed else []
+    hosts = {"added": record.added, "removed": record.removed, "rebooted": record.rebooted}
+    text = "; ".join(f"{verb} {', '.join(names)}" for verb, names in hosts.items() if names)
+    # Only the actions that can change the cluster have --yes.
+    if "--yes" in record.action.split() and not (text or record.changed or record.later):
+        text = "nothing had to change"
     if record.result == "done":
-        text = "; ".join(changed) or "nothing had to change"
-        out().print(f"job {record.job}: done in {record.seconds:.1f} s: {text}")
+        out().print(f"job {record.job}: done in {record.seconds:.1f} s" + (text and f": {text}"))
     for each in record.later:
         out().print(f"later: {each}", style="yellow")
     for each in record.reports:

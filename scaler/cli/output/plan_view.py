@@ -414,7 +414,7 @@ def _control_plane_changes(
     settings, driver = cluster.settings, lb.driver_for(cluster.settings.loadbalancer)
     leaving = {host.name for host in plan.leaving}
     staying = [master.name for master in cluster.masters if master.name not in leaving]
-    balancers = [each.name for each in driver.balancers(cluster) if each.name not in plan.dead]
+    balancers = [each.name for each in driver.balancers(cluster) if each.name not in {*plan.dead, *plan.skipped}]
     # A resumed reboot may only put its host back in service.
     restarted = {*hosts_of.get("hosts_in_service", ()), *hosts_of.get("control_plane_certs_renewed", ())}
     restarted.update(hosts_of.get("hosts_out_of_service", ()))

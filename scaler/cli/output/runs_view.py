@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler import steps
 from scaler.cli.output.console import lines, out, paragraph
-from scaler.engine.history import abandon_hint
+from scaler.engine.history import finish_or_abandon_hint
 from scaler.engine.journal import runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.model.summaries import by_host, host_list, shown
@@ -169,15 +169,15 @@ def rollback_error(run: Run, known: History, outcome: Outcome | None) -> ScalerE
     kind = PartialError if outcome.succeeded else StepError
     hint = "see scaler runs list"
     if not known.incomplete_hosts(run).isdisjoint(outcome.left):
-        hint = f"to finish the run: scaler runs resume {run.name}; {abandon_hint(run.name)}"
+        hint = finish_or_abandon_hint(run.name)
     return kind(f"{len(outcome.succeeded)} of {count} hosts were reset\n" + reasons, hint=hint)
 
 
 def show_rolled_back(outcome: Outcome | None) -> None:
     """Print the hosts that were rolled back."""
     if outcome:
-        console = out()
-        console.print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
+        if outcome.succeeded or not outcome.left:
+            out().print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
         _show_later(outcome.later)
 
 

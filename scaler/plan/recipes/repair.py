@@ -45,8 +45,8 @@ def balancer_advice(after: Plan, cluster: Cluster, down: Mapping[str, ScalerErro
         vip = ", and may take the VIP when it returns" if name in shared and cluster.settings.vip else ""
         lost = "; if it is permanently lost, delete it from the group 'loadbalancers'" if name in shared else ""
         advice[name] = (
-            f"its load balancer is left out: {down[name].with_hint.removeprefix(f'{name}: ')}; it keeps its "
-            f"backends{vip}; as soon as it runs again, update it: {command(after, cluster)}{lost}"
+            f"its load balancer is left out: it keeps its backends{vip}; as soon as it runs again, update it: "
+            f"{command(after, cluster)}{lost}; cause: {down[name].with_hint.removeprefix(f'{name}: ')}"
         )
     return advice
 

@@ -183,6 +183,8 @@ def _wait(context: StepContext, host: Host) -> None:
 
     def not_booted() -> str:
         nonlocal new
+        # Otherwise SSH itself waits for the host, beyond the timeout.
+        context.answered.discard(host.name)
         try:
             new = _boot_id(context, host)
         except UnreachableError as e:
@@ -204,6 +206,7 @@ def _wait(context: StepContext, host: Host) -> None:
         is_worker = context.plan.change != REPAIR and host.name not in context.cluster.control_plane
         lost = f"; if it is lost: scaler replace-node {host.name} --dead" if is_worker else ""
         raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console" + lost)
+    context.answered.add(host.name)
     if host.name in context.plan.seen and (why := converge(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)):
         why = f"it has booted, and is not Ready after {limit_text(READY_SECONDS)}: {why}{failing_units(context, host)}"
         raise StepError(why, hint=f"see journalctl --boot -u kubelet on {host.name}")

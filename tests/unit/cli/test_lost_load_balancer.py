@@ -274,3 +274,10 @@ def test_a_worker_that_is_down_does_not_block_a_repair(build: Build, driver: str
     fault(plane, "w1")
     assert ("scaler add-master m2" in run(REPLACE)["later"].get("w1", "")) == (driver == "local")
     assert set(plane.groups()["masters"]) == REPLACED
+
+
+@pytest.mark.parametrize("command", [REPLACE, "reboot m2"])
+def test_the_plan_lists_no_change_of_a_load_balancer_that_is_left_out(build: Build, command: str) -> None:
+    lose(build(command), "lb2")
+    changes = invoke_cli(*command.split(), "--plan").stdout.partition("Changes on existing hosts")[2]
+    assert re.findall(r"(?m)^  (lb.*?):", changes) == ["lb1"]

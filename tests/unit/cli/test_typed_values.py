@@ -30,6 +30,8 @@ HOSTS = """\
 m1 ansible_host=127.0.0.11 node_ip=192.0.2.11
 [etcd]
 m1
+[loadbalancers]
+lb1 ansible_host=127.0.0.31 node_ip=192.0.2.31
 [workers]
 w1 ansible_host=127.0.0.21 node_ip=192.0.2.21 pool=web
 [standby]
@@ -90,6 +92,7 @@ def test_the_command_of_a_job_has_its_size(place: Path, size: str, words: str) -
         ("repair", "guards: {min_ready: false}", "min_ready"),
         ("repair", "on_failure: {retry: true}", "retry"),
         ("repair, pool: ", "", "pool"),
+        ("repair, max_unhealthy: 0", "", "like 3 or 20%"),
         ("repair, after: 5M", "", "after"),
         ("remove-node, hosts: [007]", "", "hosts"),
         ("status", "window: {not_before: 20}", "not_before"),
@@ -142,7 +145,11 @@ def test_a_schedule_that_is_never_due_gets_a_warning(place: Path, schedule: str,
         ("remove-node, hosts: [m1]", "", "m1"),
         ("reboot, all: true", "max_change: 1", "max_change"),
         ("reboot, all: true, if_required: true", "max_change: 1", ""),
-        ("status", "no_alert: [amtool], alert_timeout: 0", "alert_timeout"),
+        ("status", "no_alert: [sh], alert_timeout: 0", "alert_timeout"),
+        ("status", "no_alert: [/nowhere/amtool]", "/nowhere/amtool"),
+        ("verify, hosts: [lb1]", "", "lb1"),
+        ("verify, hosts: [m1, w1, w2]", "", ""),
+        ("remove-node, hosts: [lb1]", "", "lb1"),
         ("verify, hosts: []", "", "hosts"),
         ("repair", "max_change: ", "max_change"),
     ],

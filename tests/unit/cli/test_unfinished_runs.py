@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import shlex
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
+import trustme
 import yaml
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
+from scaler.cli.output import jobs_view
 from scaler.engine import history
 from scaler.engine.run import Engine
+from scaler.gateways import pins
+from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.scaler_process import CommandResult, envelope
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
@@ -92,6 +97,52 @@ def test_a_host_that_does_not_boot_stops_neither_snapshots_nor_changes_of_other_
     fleet.clock.sleep(3600)
     record = job(fleet.plane, "repair")
     assert (record.exit_code, record.rebooted) == (0, ("w2",)), record
+
+
+def test_a_job_names_the_worker_that_its_repair_skips(fleet: FakeReboots, capsys: pytest.CaptureFixture[str]) -> None:
+    run = stays_off(fleet, "w1")["run"]
+    record = job(fleet.plane, "repair")
+    assert record.later == (naming("w1", f"runs abandon {run}"),)
+    for each in (record, job(fleet.plane, "snapshot"), job(fleet.plane, "reboot", hosts=["w3"])):
+        jobs_view.show_record(each)
+    printed = capsys.readouterr().out
+    assert "rebooted w3" in printed
+    assert "nothing" not in printed
+
+
+def test_the_wait_for_a_boot_ends_at_its_timeout(fleet: FakeReboots) -> None:
+    began = fleet.clock.monotonic()
+    stays_off(fleet, "w1")
+    assert 10 <= fleet.clock.monotonic() - began < fleet.plane.settings.reconnect_seconds
+
+
+def test_a_rollback_that_can_undo_nothing_does_not_print_done(fleet: FakeReboots) -> None:
+    result = invoke_cli("runs", "rollback", stays_off(fleet, "w1")["run"], "--yes")
+    assert (result.exit_code, "done:" in result.stdout) == (9, False)
+
+
+def test_a_run_does_not_count_in_a_cluster_that_was_built_again(
+    fleet: FakeReboots, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path, session = fleet.plane.settings.admin_kubeconfig, fleet.plane.session
+
+    def connect() -> Any:
+        pins.keep(path)
+        kubeconfig.document(path)
+        return session()
+
+    monkeypatch.setattr(fleet.plane, "session", connect)
+    run = killed_before("reboot_requested", "reboot", "w1")
+    first, config = path.read_text(), yaml.safe_load(path.read_text())
+    config["clusters"][0]["cluster"]["certificate-authority-data"] = base64.b64encode(
+        trustme.CA().cert_pem.bytes()
+    ).decode()
+    path.write_text(yaml.safe_dump(config))
+    assert unfinished() == []
+    assert [change("runs", verb, run)[0] for verb in ("resume", "rollback")] == [3, 3]
+    assert run_json("reboot", "w1", "--plan")["data"]["plan"]["resumes"] == ""
+    path.write_text(first)
+    assert unfinished() == [run]
 
 
 def test_a_job_that_would_change_the_host_is_refused_until_the_run_is_given_up(fleet: FakeReboots) -> None:
