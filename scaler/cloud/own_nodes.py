@@ -28,5 +28,5 @@ def must_have_own_nodes(session: CloudSession, instances: Sequence[Instance], no
     raise GuardError(
         f"no machine of cluster {session.name} has a node in {where}, so none can be drained",
         hint=f"check the current context: {shlex.join(['kubectl', f'--kubeconfig={path}', 'config', 'get-contexts'])}; "
-        "only if it is right and no machine has joined, scale the pool down with --provider-picks",
+        "only if it is right and no machine has joined, replace the pool, or scale it down with --provider-picks",
     )

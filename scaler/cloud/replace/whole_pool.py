@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud import recipes
 from scaler.cloud.machines import members, must_match_nodes, nodes_of, prepaid_warnings
-from scaler.cloud.own_nodes import must_have_own_nodes
 from scaler.cloud.remove_nodes import read_state
 from scaler.cloud.replace import forecast, recipe
 from scaler.cloud.replace.recipe import Work, unit_of
@@ -71,7 +70,6 @@ def plan(session: CloudSession, request: ReplaceRequest, spec: PoolSpec) -> Pool
         return recipe.plan(session, request, work)
     _must_be_replaceable(source)
     state, instances = read_state(session), session.cloud.instances(source)
-    must_have_own_nodes(session, instances, state.nodes)
     leaving = members(source, instances, state.nodes)
     must_match_nodes(source, instances, leaving, state.nodes)
     machines = _in_order(source, instances, leaving)

@@ -200,9 +200,7 @@ def test_a_run_is_not_continued_in_another_cluster(managed: Managed, two: Two, a
 
 
 @pytest.mark.parametrize("other_nodes", [0, 1])
-@pytest.mark.parametrize(
-    "command", ["remove-node {machine}", "scale --pool web --to 1", "pool delete web", "pool replace web web2"]
-)
+@pytest.mark.parametrize("command", ["remove-node {machine}", "scale --pool web --to 1", "pool delete web"])
 def test_a_command_that_begins_in_another_context_terminates_nothing(
     managed: Managed, two: Two, command: str, other_nodes: int
 ) -> None:
@@ -213,6 +211,15 @@ def test_a_command_that_begins_in_another_context_terminates_nothing(
     argv = command.format(machine=managed.cloud.instances(managed.cloud.pools()[0])[0].id).split()
     assert managed.scaler(*argv, "--yes", exit_code=5)["error"]["message"] == naming("context test")
     assert managed.cloud.writes == []
+
+
+@pytest.mark.parametrize("command", ["pool replace web web2", "replace-node i-web-1"])
+def test_a_replacement_that_begins_in_another_context_keeps_the_old_machines(
+    managed: Managed, two: Two, command: str
+) -> None:
+    two.switch()
+    managed.scaler(*command.split(), "--yes", exit_code=21)
+    assert {"web-1", "web-2"} <= managed.schedulable()
 
 
 def test_a_pool_whose_machines_never_joined_can_be_deleted(managed: Managed) -> None:
