@@ -109,8 +109,10 @@ class PluginError(UnauthorizedError):
 class SilentServerError(UnreachableError):
     """The API server does not answer, for the reason ``why``."""
 
+    summary = "the API server does not answer"
+
     def __init__(self, why: str) -> None:
-        super().__init__(f"the API server does not answer: {why}", hint="check the load balancer and the masters")
+        super().__init__(f"{self.summary}: {why}", hint="check the load balancer and the masters")
         self.why = why
 
 

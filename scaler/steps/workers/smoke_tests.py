@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
+from scaler.gateways.kube import SilentServerError
 from scaler.model.summaries import host_list, shown
 from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
@@ -60,6 +62,12 @@ def run_smoke_tests(
         for name in names:
             _leave_for_verify(context, name, "the smoke tests", e.message)
         return {}
+    # A VIP that moves, or an API server that restarts, ends the connections of the checks.
+    if lost := {each.node for each in results if _only_lost_the_api(each)}:
+        context.say("the API server did not answer: repeating the smoke tests")
+        with suppress(ScalerError):
+            again = {each.node: each for each in _verify(context, names, peers) if each.node in lost}
+            results = [again.get(each.node, each) for each in results]
     old = {node.name for node in existing} - set(names)
     for result in (each for each in results if not each.failed):
         if skipped := [each for each in result.checks if each.outcome == "not run"]:
@@ -69,6 +77,10 @@ def run_smoke_tests(
                 context, result.node, ", ".join(network_faults.BETWEEN_NODES), "no old node runs a test pod"
             )
     return {result.node: reasons(result) for result in results if result.failed}
+
+
+def _only_lost_the_api(result: NodeResult) -> bool:
+    return bool(result.failed) and all(SilentServerError.summary in each.reason for each in result.failed)
 
 
 def _verify(context: RunContext, names: Sequence[str], peers: Peers) -> list[NodeResult]:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import KubeError, nodes
+from scaler.gateways.kube import KubeError, SilentServerError, nodes
 from scaler.steps.context import UntestedError
 from scaler.steps.workers import readiness
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
@@ -54,6 +54,23 @@ def test_hosts_pass_if_all_checks_pass_and_nothing_is_left(fakes: Fakes) -> None
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert namespaces(fakes) == set()
     assert fakes.kube.of("Pod") == {}
+
+
+@pytest.mark.parametrize(("losses", "failed"), [(1, []), (99, ["n2"])])
+def test_the_tests_are_repeated_once_if_the_connection_to_the_api_is_lost(
+    fakes: Fakes, losses: int, failed: list[str]
+) -> None:
+    calls = []
+
+    def answer(node: str, script: str) -> str:
+        calls.append(node)
+        if node == "n2" and calls.count(node) <= losses:
+            raise SilentServerError("Server disconnected without sending a response.")
+        return all_well(node, script)
+
+    fakes.kube.pod_answers = answer
+    assert list(STEP.apply(fakes.context, fakes.hosts)) == failed
+    assert (calls.count("n2"), namespaces(fakes)) == (2, set())
 
 
 def report(fakes: Fakes, condition: Callable[[float], JsonObject]) -> None:
