@@ -51,7 +51,7 @@ def printed(*argv: str) -> str:
 def test_what_only_a_cloud_has_is_refused_by_its_name(live: FakeSession, option: str) -> None:
     del live
     code, envelope = run_json("scale", "--workers", "2", option)
-    assert (code, envelope["error"]["message"]) == (3, naming("prod", "binary", option.partition("=")[0]))
+    assert (code, envelope["error"]["message"]) == (3, naming("prod", "self-managed", option.partition("=")[0]))
 
 
 @pytest.mark.parametrize("option", [("--workers", "3"), ("--partial",)])
