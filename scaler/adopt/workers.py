@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.parallel import run_each
-from scaler.install.reference import worker
+from scaler.install.reference import pod_files, worker
 from scaler.install.reference.build import build
 from scaler.install.reference.control_plane import from_flags
 from scaler.install.reference.master import CONTROL_PLANE
@@ -15,6 +15,7 @@ from scaler.install.reference.master import CONTROL_PLANE
 if TYPE_CHECKING:
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading
+    from scaler.gateways.kube import Kube
     from scaler.gateways.ssh import Ssh
     from scaler.install.reference.worker import RunningWorker
     from scaler.model.worker_model import ControlPlane, WorkerModel
@@ -55,6 +56,24 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, pod_network: str, 
         return Workers(read, None, (*errors, e.message))
     names = [node.name for node in snapshot.api.nodes] + [host.name for host in snapshot.hosts]
     return Workers(read, model and model.with_nodes(names), errors)
+
+
+def with_pod_files(ssh: Ssh, kube: Kube, login: Login, workers: Workers) -> Workers:
+    """Add the files that pods need from the host to the model, and a warning for those that new nodes do not get."""
+    model, nodes = workers.model, {each.node.name: each.node for each in workers.read}
+    if model is None:
+        return workers
+    results = run_each(
+        nodes, lambda name: pod_files.inspect(ssh, kube, login.host(name, nodes[name].internal_ip), nodes[name], model)
+    )
+    reference = results.pop(model.reference)
+    if isinstance(reference, ScalerError):
+        return workers._replace(errors=(*workers.errors, reference.message))
+    files = pod_files.compare(reference, [each for each in results.values() if not isinstance(each, ScalerError)])
+    errors = workers.errors
+    if named := pod_files.describe({path: file for path, file in files.items() if not file.copied}):
+        errors += (f"new nodes do not get these files of {model.reference}; put them on each new host: {named}",)
+    return Workers(workers.read, model.model_copy(update={"pod_files": files}), errors)
 
 
 def control_plane(snapshot: ClusterReading) -> ControlPlane:

@@ -69,11 +69,19 @@ class ContainerPort(ApiObject):
     protocol: str = "TCP"
 
 
+class VolumeMount(ApiObject):
+    """A volume as a container mounts it."""
+
+    name: str
+    read_only: bool = Field(default=False, alias="readOnly")
+
+
 class Container(ApiObject):
     """A container; an init container with the restart policy Always is a sidecar."""
 
     requests: dict[str, str] = Field(default={}, validation_alias=AliasPath("resources", "requests"))
     ports: tuple[ContainerPort, ...] = ()
+    mounts: tuple[VolumeMount, ...] = Field(default=(), alias="volumeMounts")
     restart_policy: str = Field(default="", alias="restartPolicy")
 
 

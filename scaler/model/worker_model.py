@@ -23,8 +23,13 @@ PLACEHOLDER = re.compile(r"\{\{ *scaler\.(\w+) *\}\}")
 PEER_FIELDS = ("peer_ip", "peer_pod_cidr")
 
 
+def is_plain_path(path: str) -> bool:
+    """Return whether a model can have ``path``."""
+    return bool(re.fullmatch(r"(/[\w.@+:=-]+)+", PLACEHOLDER.sub("x", path))) and not {".", ".."} & set(path.split("/"))
+
+
 def _normal(path: str) -> str:
-    if not re.fullmatch(r"(/[\w.@+:=-]+)+", PLACEHOLDER.sub("x", path)) or {".", ".."} & set(path.split("/")):
+    if not is_plain_path(path):
         raise ValueError("is not a plain absolute path")
     return path
 
@@ -52,6 +57,17 @@ class ModelFile(Value):
     secret: bool = False
     compare: bool = True
     crlf: bool = False
+
+
+class PodFile(Value):
+    """A file that pods need from the host: ``copied`` from a running node at each join, or else only named.
+
+    Without a ``required`` one, no pod gets a network.
+    """
+
+    needed_by: str
+    copied: bool = True
+    required: bool = False
 
 
 class Program(Value):
@@ -119,6 +135,7 @@ class WorkerModel(Value):
     packages: dict[HostPath, str] = Field(default={})
     programs: dict[HostPath, Program] = Field(default={})
     files: dict[HostPath, ModelFile] = Field(default={})
+    pod_files: dict[HostPath, PodFile] = Field(default={}, exclude_if=lambda files: not files)
     ignored: tuple[HostPath, ...] = ()
     # Never part of a plan's output or a journal: the operator may have provided secrets.
     texts: dict[str, str] = Field(default={}, exclude=True, repr=False)

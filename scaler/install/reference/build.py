@@ -113,7 +113,7 @@ class _Builder:
                 yield self._general(line)
             elif not routed:
                 routed = True
-                yield self._own(_replaced(line, dict(zip(PEER_FIELDS, route, strict=True))))
+                yield self._own(with_placeholders(line, dict(zip(PEER_FIELDS, route, strict=True))))
 
     def _general(self, line: str) -> str:
         return (
@@ -126,7 +126,7 @@ class _Builder:
         values = self._worker.values
         # A Node may be named by its address.
         name = values.node_name if named and values.node_name != values.node_ip else ""
-        text = _replaced(text, values._replace(node_name=name)._asdict())
+        text = with_placeholders(text, values._replace(node_name=name)._asdict())
         return _OVERRIDE.sub(rf"\1{placeholder('node_name')}", text)
 
     def _kubelet(self) -> Kubelet:
@@ -175,7 +175,7 @@ class _Builder:
         )
 
 
-def _replaced(text: str, values: Mapping[str, str]) -> str:
+def with_placeholders(text: str, values: Mapping[str, str]) -> str:
     """Return ``text`` with placeholders where it has one of ``values`` as a word."""
     fields = {value: field for field, value in reversed(list(values.items())) if value}
     words = "|".join(map(re.escape, sorted(fields, key=len, reverse=True)))

@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
 
 _PLACES = ("/etc", "/usr/local/bin", "/usr/local/sbin", "/root/.bashrc", "/root/.kube/config")
-# Every host has its own: identity, accounts, disks, network, logs, and what programs and DaemonSets generate.
-_OF_EACH_HOST = re.compile(
+# Every host has its own: name, accounts, disks, network and logs.
+IDENTITY = re.compile(
     r"/etc/(hostname|hosts|hostid|machine-(id|info)|fstab|crypttab|mtab|adjtime|resolv\.conf|ld\.so\.cache|\.[^/]*"
     r"|(passwd|group|g?shadow|sub[ug]id)-?|ssh/ssh_host_.*|iscsi/initiatorname.*|udev/hwdb\.bin)$"
-    r"|/etc/(network|netplan|NetworkManager/system-connections|sysconfig/network-scripts|systemd/network|lvm|nvme"
-    r"|alternatives|ssl/certs|pki/ca-trust/extracted|cni|calico|kubeasz)/"
+    r"|/etc/(network|netplan|NetworkManager/system-connections|sysconfig/network-scripts|systemd/network|lvm|nvme)/"
     r"|.*\.(pid|log([.-]\d+)*(\.(gz|xz|bz2|zst))?)$"
 )
+_GENERATED = re.compile(r"/etc/(alternatives|ssl/certs|pki/ca-trust/extracted|cni|kubeasz)/")
 _SHOWN = 20
 
 
@@ -89,7 +89,8 @@ def _others(system: System, known: Collection[str]) -> list[str]:
     return [
         str(path)
         for path in map(PurePosixPath, system.files)
-        if names.isdisjoint([str(path), path.name, *map(str, path.parents)]) and not _OF_EACH_HOST.match(str(path))
+        if names.isdisjoint([str(path), path.name, *map(str, path.parents)])
+        and not (IDENTITY.match(str(path)) or _GENERATED.match(str(path)))
     ]
 
 

@@ -1,0 +1,70 @@
+"""Find the files of a host that its CNI configuration names, and those that pods mount."""
+
+import glob
+import hashlib
+import itertools
+import os
+import re
+from typing import List
+
+from scaler.facts.scripts.certificates import certificates_in, named_in
+from scaler.facts.scripts.common import LARGEST, Json
+from scaler.facts.scripts.files import WRITTEN, package_of, text_of
+
+# A directory with more files has data, not settings.
+MOST = 30
+
+
+def named_by_network(directories: List[str]) -> List[str]:
+    """Return the CNI configuration in use, which is the first by name, and the files that it names."""
+    every = sorted(path for each in directories for path in glob.glob(each + "/*"))
+    paths = [path for path in every if path.endswith((".conf", ".conflist", ".json"))][:1]
+    for path in paths:
+        text = text_of(path)
+        if not re.search("\0|-----BEGIN|^#!", text):
+            named = set(named_in(text, os.path.dirname(path))).difference(paths)
+            paths += sorted(each for each in named if os.path.isfile(each) and not WRITTEN.search(each))
+    return paths
+
+
+def files_in(top: str) -> List[str]:
+    if not os.path.isdir(top):
+        return [top] if os.path.isfile(top) else []
+    below = (os.path.join(place, name) for place, _, names in os.walk(top) for name in names)
+    paths = list(itertools.islice(below, MOST + 1))
+    if len(paths) > MOST or (paths and package_of(top)):
+        return [top]
+    return [path for path in paths if os.path.isfile(path) and not WRITTEN.search(path)]
+
+
+def describe(path: str, own_values: List[str]) -> Json:
+    text = text_of(path)
+    words = r"(?<![A-Za-z0-9])(%s)(?![A-Za-z0-9])" % "|".join(map(re.escape, own_values))
+    return {
+        "digest": hashlib.sha256(text.encode("latin-1")).hexdigest(),
+        "installed": os.path.isdir(path) or len(text) == LARGEST or text.startswith("\x7fELF"),
+        "has_key": "PRIVATE KEY" in text,
+        "certificates": certificates_in(text)[:10],
+        "has_own_values": bool(re.search(words, re.sub(r"(?s)-----BEGIN.*?-----END|[\w+/]{64,}", "", text))),
+    }
+
+
+def read(networks: List[str], mounts: List[str], own_values: List[str]) -> Json:
+    """Describe the files without their content; ``own_values`` are the node's name and addresses."""
+    named, mounted = named_by_network(networks), {top: files_in(top) for top in mounts}
+    paths = set(named).union(*mounted.values())
+    return {"named": named, "mounted": mounted, "files": {path: describe(path, own_values) for path in paths}}
+
+
+def mode_of(path: str) -> str:
+    """Return the mode for a copy. A new host's directories are open to all, so a file in a private one is private."""
+    is_open = os.stat(os.path.dirname(path)).st_mode & 0o001
+    return "%04o" % (os.stat(path).st_mode & (0o777 if is_open else 0o700))
+
+
+def contents(paths: List[str]) -> Json:
+    return {"files": {path: {"mode": mode_of(path), "text": text_of(path)} for path in paths}}
+
+
+def missing(paths: List[str]) -> Json:
+    return {"paths": [path for path in paths if not os.path.exists(path)]}

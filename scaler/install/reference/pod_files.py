@@ -1,0 +1,256 @@
+"""The files of a node that its CNI configuration names or its DaemonSets mount: copy them, or name them.
+
+The stored model has only their paths. Each join reads them from a running node, so no key is kept on this machine, and
+a renewed certificate or a new DaemonSet needs no new model.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING, NamedTuple
+
+from pydantic import Field
+
+from scaler.errors import PreflightError, ScalerError
+from scaler.facts.scripts.files import NETWORKS, uncommented
+from scaler.gateways.kube import resources
+from scaler.gateways.ssh import host_script, on_each
+from scaler.install.reference import stored, system
+from scaler.install.reference.build import with_placeholders
+from scaler.install.reference.found import FoundFile
+from scaler.model.base import Value
+from scaler.model.pods import Pod
+from scaler.model.worker_model import ModelFile, NodeValues, PodFile, is_plain_path
+from scaler.pki.alike import identity
+from scaler.pki.certificates import alternative_names
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+    from scaler.gateways.kube import Kube
+    from scaler.gateways.ssh import Ssh
+    from scaler.install.workers import PlanningSession
+    from scaler.model.inventory import Host
+    from scaler.model.state import ClusterState, Node
+    from scaler.model.worker_model import WorkerModel
+    from scaler.plan.plan import FromModel
+
+_OF_THE_SYSTEM = re.compile(
+    r"/(proc|sys|dev|run|var/run|tmp|boot|(usr/)?lib/modules|usr/src)(/|$)|.*/logs?(/|$)"
+    r"|(/[^/]*|/usr/[^/]*|.*/s?bin|/etc/(ssl|ssl/certs|pki|localtime|timezone|[^/]*-release))$"
+    r"|.*/ca-(certificates|bundle|trust)\b"
+)
+_SETTINGS = ("/etc", "/opt", "/usr/local")
+# What network DaemonSets write beside their configuration.
+_GENERATED = re.compile(r"kubeconfig|/calico-tls/|\.(conf|conflist|json)$")
+_UNREADABLE = "the files that pods need could not be read"
+
+
+class _Mount(NamedTuple):
+    path: str
+    type: str
+    daemonset: str
+    writable: bool
+
+
+class _File(Value):
+    """A file without its content; an ``installed`` one is a program, or a directory of data or of a package."""
+
+    digest: str = Field(repr=False)
+    installed: bool
+    has_key: bool
+    certificates: tuple[str, ...]
+    has_own_values: bool
+
+
+class _Found(Value):
+    named: tuple[str, ...] = ()
+    mounted: dict[str, tuple[str, ...]] = Field(default={})
+    files: dict[str, _File] = Field(default={})
+
+
+class _Contents(Value):
+    files: dict[str, FoundFile]
+
+
+class _Missing(Value):
+    paths: tuple[str, ...]
+
+
+class PodNeeds(NamedTuple):
+    """What the pods of one node need from its host, besides the files of the model."""
+
+    values: NodeValues
+    needed: dict[str, PodFile]
+    files: dict[str, _File]
+    directories: tuple[str, ...]
+
+    def general(self, text: str) -> str:
+        """Return ``text`` with placeholders for the node's name and addresses."""
+        return with_placeholders(text, self.values._asdict())
+
+    def names_node(self, path: str) -> bool:
+        """Return whether a file has the node's name or address: in its path, its text or a certificate."""
+        file = self.files[path]
+        names = [name for each in file.certificates for name in (identity(each)[0], *alternative_names(each))]
+        return file.has_own_values or any(self.general(each) != each for each in (path, *names))
+
+    def decided(self, same: Mapping[str, bool]) -> dict[str, PodFile]:
+        """Return the needed files, with the node's own as not copied. ``same``: whether other nodes have that file."""
+        own = {path for path in self.needed if not (same[path] if path in same else not self.names_node(path))}
+        users = {self.needed[path].needed_by for path in own if self.files[path].certificates}
+        own |= {path for path, need in self.needed.items() if self.files[path].has_key and need.needed_by in users}
+        return {
+            self.general(path) if path in own else path: need.model_copy(
+                update={"copied": need.copied and path not in own and not self.files[path].installed}
+            )
+            for path, need in sorted(self.needed.items())
+        }
+
+
+def inspect(ssh: Ssh, kube: Kube, host: Host, node: Node, model: WorkerModel, known: Collection[str] = ()) -> PodNeeds:
+    """Read what the pods on ``node`` need, apart from the files of ``model`` and the ``known`` ones."""
+    values = NodeValues(node.name, node.internal_ip, pod_cidr=node.spec.pod_cidr)
+    every, known = list(_mounts(kube, node)), [*known, *system.copied_paths(model, host), *model.packages]
+    networks = NETWORKS.findall(uncommented("\n".join(model.texts.values()))) or ["/etc/cni/net.d"]
+    state = [*networks, model.kubelet.root_dir]
+    mounts = [each for each in every if _is_provided(each.path) and not _is_in(each.path, state)]
+    request = {
+        # Without a DaemonSet, the model has the configuration and the files that it names.
+        "networks": networks if model.control_plane.network_daemonset else [],
+        "mounts": sorted({each.path for each in mounts if each.type == "File" or not _is_state(each)}),
+        "own_values": list(filter(None, values)),
+    }
+    found = _Found()
+    if request["networks"] or request["mounts"]:
+        found = host_script.read(ssh, host, "pod_files.read", request, _Found, failed=_UNREADABLE)
+    needed = dict(_mounted(found, mounts, known, state)) | dict(_named(found, every, networks))
+    return PodNeeds(
+        values,
+        {path: need for path, need in needed.items() if _is_provided(path) and not _is_in(path, known)},
+        found.files,
+        tuple(sorted({each.path for each in mounts if each.type == "Directory" and not _is_in(each.path, known)})),
+    )
+
+
+def _mounts(kube: Kube, node: Node) -> Iterator[_Mount]:
+    for pod in map(Pod.model_validate, kube.get(resources.PODS, fields=f"spec.nodeName={node.name}")):
+        containers = (*pod.spec.init_containers, *pod.spec.containers)
+        written = {mount.name for each in containers for mount in each.mounts if not mount.read_only}
+        for owner in (each.name for each in pod.metadata.owners if each.kind == "DaemonSet"):
+            for volume in pod.spec.volumes:
+                if source := volume.host_path:
+                    path = str(PurePosixPath(source["path"]))
+                    yield _Mount(path, source.get("type", ""), owner, volume.name in written)
+
+
+def _is_in(path: str, places: Iterable[str]) -> bool:
+    return any(map(PurePosixPath(path).is_relative_to, places))
+
+
+def _is_provided(path: str) -> bool:
+    """Return whether an installer or an operator may have put ``path`` there."""
+    return is_plain_path(path) and not (_OF_THE_SYSTEM.match(path) or system.IDENTITY.match(path))
+
+
+def _is_state(mount: _Mount) -> bool:
+    return mount.writable and mount.type != "File" and (mount.type.endswith("OrCreate") or _is_in(mount.path, ["/var"]))
+
+
+def _mounted(
+    found: _Found, mounts: Sequence[_Mount], known: Collection[str], state: Sequence[str]
+) -> Iterator[tuple[str, PodFile]]:
+    """Yield the mounted files; for a path that comes twice, the closest mount comes last."""
+    state = [*state, *(each.path for each in mounts if _is_state(each))]
+    for mount in sorted(mounts):
+        # A directory like /etc/kubernetes/ssl may have keys that the pod does not use, such as the CA's.
+        shared = any(_is_in(path, [mount.path]) for path in known)
+        for path in (path for path in found.mounted.get(mount.path, ()) if not _is_in(path, state)):
+            file = found.files[path]
+            certain = file.has_key or bool(file.certificates) or mount.type == "File"
+            if certain or _is_in(path, _SETTINGS):
+                copied = not shared and (certain or not mount.writable)
+                yield path, PodFile(needed_by=f"the DaemonSet {mount.daemonset}", copied=copied)
+
+
+def _named(found: _Found, mounts: Sequence[_Mount], networks: Sequence[str]) -> Iterator[tuple[str, PodFile]]:
+    """Yield the files of the CNI configuration that no DaemonSet writes."""
+    state = [each.path for each in mounts if _is_state(each) and _is_provided(each.path)]
+    writable = [each.path for each in mounts if each.writable] or networks
+    for path in found.named:
+        if _is_in(path, networks) and _is_in(path, writable):
+            if not _GENERATED.search(path):
+                yield path, PodFile(needed_by="the CNI configuration", copied=False)
+        elif not _is_in(path, state):
+            yield path, PodFile(needed_by="the CNI configuration", required=True)
+
+
+def compare(reference: PodNeeds, others: Sequence[PodNeeds]) -> dict[str, PodFile]:
+    """Return the files of ``reference`` for its model. One that differs on all ``others`` is each node's own."""
+    digests = {path: {each.files[path].digest for each in others if path in each.files} for path in reference.needed}
+    return reference.decided({path: reference.files[path].digest in each for path, each in digests.items() if each})
+
+
+def describe(files: Mapping[str, PodFile]) -> str:
+    """Return the paths of ``files``, with what needs them."""
+    paths = defaultdict(list)
+    for path, file in files.items():
+        paths[file.needed_by].append(path)
+    return "; ".join(f"{', '.join(each)} for {user}" for user, each in paths.items())
+
+
+def complete(
+    session: PlanningSession, state: ClusterState, hosts: Sequence[Host], source: FromModel, known: Collection[str] = ()
+) -> tuple[FromModel, list[str]]:
+    """Return ``source`` with the files of a running node, and warnings about the other files that ``hosts`` lack.
+
+    The hosts get the ``known`` files in another way. Raises PreflightError if their pods would have no network.
+    """
+    cluster, model = session.cluster, source.model
+    of_workers = stored.read(cluster.settings.worker_model) if cluster.settings.worker_model else model
+    known = [*known, *of_workers.ignored, *model.files]
+    listed = files = {path: file for path, file in of_workers.pod_files.items() if not _is_in(path, known)}
+    names = [source.compared] if source.compared else [each.name for each in cluster.masters]
+    if node := next((each for each in map(state.node, names) if each and (source.compared or each.ready)), None):
+        host = cluster.hosts()[node.name]
+        needs = inspect(session.ssh, session.kube, host, node, model, known)
+        # A master may have its own certificate at a path where all workers have the same.
+        files = needs.decided({p: file.copied for p, file in listed.items() if source.compared or not file.copied})
+        if not source.compared:
+            # No worker is Ready. A worker gets nothing that only the pods of masters need.
+            files = listed | {path: file for path, file in files.items() if file.required or path in listed}
+        model = _with_copies(session.ssh, host, model, [p for p in files if files[p].copied and p in needs.needed])
+        model = model.model_copy(update={"directories": (*model.directories, *needs.directories)})
+    files = {path: file.model_copy(update={"copied": path in model.files}) for path, file in files.items()}
+    warnings = list(_check_hosts(session.ssh, hosts, {path: file for path, file in files.items() if not file.copied}))
+    return source.model_copy(update={"model": model.model_copy(update={"pod_files": files})}), warnings
+
+
+def _with_copies(ssh: Ssh, host: Host, model: WorkerModel, paths: Sequence[str]) -> WorkerModel:
+    if not paths:
+        return model
+    found = host_script.read(ssh, host, "pod_files.contents", {"paths": paths}, _Contents, failed=_UNREADABLE).files
+    files = {path: ModelFile(mode=file.mode, secret=True) for path, file in found.items()}
+    texts = {path: file.text or "" for path, file in found.items()}
+    return model.model_copy(update={"files": model.files | files, "texts": model.texts | texts})
+
+
+def _check_hosts(ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile]) -> Iterator[str]:
+    def find_missing(host: Host) -> dict[str, PodFile]:
+        own = {NodeValues(host.name, host.address).fill(path): file for path, file in files.items()}
+        found = host_script.read(ssh, host, "pod_files.missing", {"paths": list(own)}, _Missing, failed=_UNREADABLE)
+        return {path: own[path] for path in found.paths}
+
+    for name, missing in on_each(hosts if files else (), find_missing).items():
+        if isinstance(missing, ScalerError):
+            yield f"{missing.message}; it needs {describe(files)}"
+        elif required := {path: file for path, file in missing.items() if file.required}:
+            raise PreflightError(
+                f"pods on {name} would have no network: it lacks {describe(required)}",
+                hint=f"scaler cannot copy these files, since each node has its own or no Ready node has them: put them "
+                f"on {name}, or list them under 'ignored' in the worker model's {stored.INDEX}; nothing was changed",
+            )
+        elif missing:
+            yield f"{name} lacks files that scaler does not copy: {describe(missing)}; put them there if pods need them"
