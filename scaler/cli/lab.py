@@ -11,7 +11,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Format, assignments, command_group
 from scaler.cli.output.report import Output, reporting
-from scaler.lab.layouts import LabLayout
+from scaler.lab.layouts import Choices, LabLayout, LabProxyMode, LabRuntime
 from scaler.lab.networks import LabNetwork
 from scaler.lab.roles import LabBalancer
 
@@ -137,9 +137,19 @@ def up(
         LabLayout | None,
         typer.Option(
             help="Start a cluster in the layout of this installer, to try adopt; the last worker stays empty. "
-            "opt-kubernetes also takes --vip and --etcd, hard-way --loadbalancer haproxy."
+            "Every layout takes --network; opt-kubernetes also --vip, --etcd and --vm, hard-way --loadbalancer haproxy "
+            "and --vm."
         ),
     ] = None,
+    proxy_mode: Annotated[
+        LabProxyMode, typer.Option(help="With --layout: the mode of kube-proxy.")
+    ] = LabProxyMode.iptables,
+    runtime: Annotated[
+        LabRuntime, typer.Option(help="With --layout opt-kubernetes: the runtime; docker needs --kubernetes 1.23.")
+    ] = LabRuntime.containerd,
+    dns_cache: Annotated[
+        bool, typer.Option("--dns-cache", help="With --layout: run a DNS cache on each node.")
+    ] = False,
     output: Format = Output.text,
 ) -> None:
     """Create a lab, or what is missing of it. Requires root.
@@ -154,13 +164,13 @@ def up(
         from scaler.lab import inventory, lab, pythons, roles
         from scaler.lab.components import store as component_store
         from scaler.lab.layout import Lab
-        from scaler.lab.layouts import build
+        from scaler.lab.layouts import build, combinations
 
         installer = build.choose_layout(
             Lab(name),
             layout,
             {"--etcd": etcd, "--loadbalancer": loadbalancer, "--vip": vip, "--set": variables}
-            | {"--network": network is not LabNetwork.routed, "--subnets": subnets > 1, "--vm": vm},
+            | {"--runtime": runtime is not LabRuntime.containerd, "--subnets": subnets > 1, "--vm": vm},
         )
         loadbalancers = 0 if installer and not (vip or loadbalancer) else loadbalancers
         shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or LabBalancer.haproxy, vip)
@@ -182,6 +192,9 @@ def up(
         versions = inventory.requested_versions(Lab(name), requested)
         if installer is LabLayout.kubeadm:
             versions["kubeadm"] = versions["kubernetes"]
+        choices = Choices(network, proxy_mode, runtime, dns_cache)
+        containers = [host for host in wanted if host not in vms]
+        combinations.check(installer, choices, versions["kubernetes"], containers)
         lab.require_tools(vms=bool(vms))
         component_store.fill(store, versions, progress=report.say)
         hosts = lab.up(
@@ -196,7 +209,7 @@ def up(
             vms=vms,
         )
         if installer:
-            build.ensure(Lab(name), hosts, installer, store, versions, report.say, vip=vip)
+            build.ensure(Lab(name), hosts, installer, store, versions, report.say, vip=vip, choices=choices)
             data = {"layout": installer.value, "versions": versions, "hosts": {h.name: str(h.address) for h in hosts}}
             report.result(data, lambda: typer.echo(build.summary(Lab(name), installer, hosts)))
             return

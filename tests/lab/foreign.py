@@ -9,8 +9,9 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.gateways.local.process import Completed, run
-from scaler.lab import lab
+from scaler.lab import images, lab
 from scaler.lab.layout import Lab
+from scaler.lab.network import SERVICE_NETWORK
 from tests.lab.conftest import SCALER, keep_labs
 from tests.released.shape import assert_keeps
 
@@ -73,6 +74,15 @@ class Foreign(NamedTuple):
         done = self.scaler("kubectl", "--cluster", "prod", "--", *argv)
         assert done.status == 0, done.err
         return done.out
+
+    def start_pod_and_resolve(self, node: str) -> list[str]:
+        """Start a pod with the name of its node, and resolve a Service's name in it; return the pod's addresses."""
+        spec = json.dumps({"spec": {"nodeName": node, "terminationGracePeriodSeconds": 0}})
+        self.kubectl("run", node, f"--image={images.BUSYBOX_TAG}", f"--overrides={spec}", "--", "sleep", "3600")
+        self.kubectl("wait", "--for=condition=Ready", f"pod/{node}", "--timeout=180s")
+        answer = self.kubectl("exec", node, "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local")
+        assert str(SERVICE_NETWORK[1]) in answer.split()
+        return self.kubectl("get", "pod", node, "--output=jsonpath={.status.podIPs[*].ip}").split()
 
     def shell(self, host: str, line: str) -> str:
         return self.hosts[host].exec(["sh", "-ec", line]).out

@@ -142,7 +142,15 @@ COMPONENTS = (
     LabComponent("kubeadm", lambda _: ("kubeadm",), lambda version: _kubernetes(version, ("kubeadm",))),
     # Images and manifests of networks, only for labs that use them.
     LabComponent(
-        "calico", lambda _: ("calico-cni.tar", "calico-kube-controllers.tar", "calico-node.tar", "calico.yaml"), _calico
+        "calico",
+        lambda _: (
+            "calico-cni.tar",
+            "calico-kube-controllers.tar",
+            "calico-node.tar",
+            "calico.yaml",
+            "calico-etcd.yaml",
+        ),
+        _calico,
     ),
     LabComponent("flannel", lambda _: ("flannel.tar", "flannel.yaml"), _flannel),
 )

@@ -1,6 +1,9 @@
 """Clusters of the lab that are set up as other installers do it: a data file for each layout, and one builder."""
 
 from enum import StrEnum
+from typing import NamedTuple
+
+from scaler.lab.networks import LabNetwork
 
 
 class LabLayout(StrEnum):
@@ -11,3 +14,36 @@ class LabLayout(StrEnum):
     cby = "cby"
     hard_way = "hard-way"
     kubeadm = "kubeadm"
+
+
+class LabProxyMode(StrEnum):
+    """The modes of kube-proxy."""
+
+    iptables = "iptables"
+    ipvs = "ipvs"
+    nftables = "nftables"
+
+
+class LabRuntime(StrEnum):
+    """The kubelet's container runtime; each has its data file in this package."""
+
+    containerd = "containerd"
+    docker = "docker"
+
+
+class Choices(NamedTuple):
+    """What the user of an installer chooses. The network ``routed`` is a bridge with static routes."""
+
+    network: LabNetwork = LabNetwork.routed
+    proxy_mode: LabProxyMode = LabProxyMode.iptables
+    runtime: LabRuntime = LabRuntime.containerd
+    dns_cache: bool = False
+
+    @property
+    def parts(self) -> list[str]:
+        """Return the data files that are added to the installer's own."""
+        optional = {"bridge": self.network is LabNetwork.routed, "dns-cache": self.dns_cache}
+        return ["common", self.runtime.value, *(name for name, chosen in optional.items() if chosen)]
+
+
+DEFAULTS = Choices()

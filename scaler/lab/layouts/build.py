@@ -14,31 +14,28 @@ import yaml
 from cryptography.hazmat.primitives import serialization
 
 from scaler.errors import InputError, LabError
-from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, images, inventory
-from scaler.lab.components.store import COREDNS, architecture_here
-from scaler.lab.disk import REAL
-from scaler.lab.layouts import LabLayout, registry
+from scaler.lab.components.store import architecture_here
+from scaler.lab.layouts import Choices, LabLayout, objects, registry
+from scaler.lab.layouts.hosts import place, share
 from scaler.lab.layouts.model import read
-from scaler.lab.layouts.quirks import with_quirks
-from scaler.lab.layouts.values import DNS, Build, Placement, address6
+from scaler.lab.layouts.values import Build, Placement, address6
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, role_of
 from scaler.lab.tools import wait_until
 from scaler.pki import certificates
-from scaler.pki.certificates import CertificateSubject, Pair
+from scaler.pki.certificates import Pair
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.lab.layout import Lab
-    from scaler.lab.layouts.model import Layout
     from scaler.lab.machine import LabMachine
 
 _STARTED, _COMPLETE = "layout", "layout.complete"
-_READY_SECONDS = 90
+_READY_SECONDS = 180
 
 
 def choose_layout(lab: Lab, wanted: LabLayout | None, others: Mapping[str, object]) -> LabLayout | None:
@@ -83,12 +80,13 @@ def ensure(
     progress: Callable[[str], None],
     *,
     vip: bool,
+    choices: Choices,
 ) -> None:
     """Set up the cluster unless it exists: every host is a part of it but the last worker, which stays empty.
 
     With a ``vip`` and no hosts for load balancers, these run on the masters.
     """
-    layout, now = read(name), datetime.now(UTC)
+    layout, now = read(name, choices), datetime.now(UTC)
     for host in hosts if layout.dual_stack else ():
         host.exec(["ip", "address", "replace", f"{address6(str(host.address))}/64", "dev", "host0", "nodad"])
     if (lab.root / _COMPLETE).exists():
@@ -121,14 +119,15 @@ def ensure(
         secrets.token_bytes(48),
         etcd,
         masters if vip and not balancers else balancers,
+        choices,
     )
     (lab.root / _STARTED).write_text(f"{name.value}\n", encoding="utf-8")
     progress(f"{name.value}: files of {', '.join(places)}")
     programs = _programs(store, versions)
     archives = _images(lab, build, store, programs)
-    _each(build.of("all"), partial(_place, build, programs, {}))
+    _each(build.of("all"), partial(place, build, programs, {}))
     _start(masters[0], ["registry"])
-    _each(build.of("nodes"), partial(_start_runtime, layout, archives))
+    _each(build.of("nodes"), partial(_start_runtime, build, archives))
     progress(f"{name.value}: starting the control plane")
     _run(build, layout.init, masters[0])
     _each(etcd, partial(_start, units=["etcd"]))
@@ -140,17 +139,28 @@ def ensure(
         "the API server is ready",
         timeout=_READY_SECONDS,
     )
-    kubectl("apply", "-f", "-", stdin=_objects(build))
+    kubectl("apply", "-f", "-", stdin=objects.of_cluster(build))
+    if network := objects.of_network(build, store):
+        kubectl("create", "-f", "-", stdin=yaml.safe_dump_all(network))
     progress(f"{name.value}: starting the nodes")
     _each(workers, partial(_run, build, layout.join))
     _each(build.of("nodes"), partial(_start, units=layout.units))
     _each(masters, partial(_start, units=layout.units_of_masters))
-    kubectl("wait", "--for=condition=Ready", "nodes", "--all", f"--timeout={_READY_SECONDS}s")
-    kubectl(
-        *("-n", "kube-system", "wait", "--for=condition=Available", "deployment/coredns"),
-        f"--timeout={_READY_SECONDS}s",
-    )
+    _wait_for_pods(build)
     (lab.root / _COMPLETE).write_text(" ".join(places), encoding="utf-8")
+
+
+def _timeout(build: Build) -> int:
+    return _READY_SECONDS * (10 if any(host.spec.vm for host in build.workers) else 1)
+
+
+def _wait_for_pods(build: Build) -> None:
+    """Wait until the nodes are Ready, and all DaemonSets and Deployments are rolled out."""
+    timeout = f"--timeout={_timeout(build)}s"
+    _kubectl(build, "wait", "--for=condition=Ready", "nodes", "--all", timeout)
+    columns = "--output=custom-columns=:metadata.namespace,:kind,:metadata.name"
+    for line in _kubectl(build, "get", "daemonsets,deployments", "--all-namespaces", columns).splitlines():
+        _kubectl(build, "rollout", "status", timeout, "--namespace", *line.split())
 
 
 def _traditional(ca: Pair) -> Pair:
@@ -165,10 +175,12 @@ def _each(hosts: Sequence[LabMachine], work: Callable[[LabMachine], None]) -> No
         list(pool.map(work, hosts))
 
 
-def _images(lab: Lab, build: Build, store: Path, programs: Mapping[str, Path]) -> list[str]:
+def _images(lab: Lab, build: Build, store: Path, programs: Mapping[str, Path]) -> list[Path]:
     """Fill the registry. Return the archives that nodes import instead, as on sites where nothing can pull them."""
     shared, cache = lab.root / "shared", store.parent / "build"
-    registry.push(shared / "registry", programs[COREDNS])
+    imported = inventory.images(store, {})
+    for name in set(inventory.images(store, build.versions)) - set(imported):
+        registry.push(shared / "registry", store / name)
     for image in build.layout.images:
         name = build.filled(image.name, build.masters[0])
         archive = cache / f"{name.replace(':', '-')}.tar"
@@ -181,7 +193,7 @@ def _images(lab: Lab, build: Build, store: Path, programs: Mapping[str, Path]) -
             tag = f"scaler.local/lab/{name}"
             write_atomically(archive, images.docker_archive(tag, layer, [], architecture_here(), environment=path))
         registry.push(shared / "registry", archive)
-    return [f"/srv/shared/{Path(shutil.copy(store / name, shared)).name}" for name in inventory.images(store, {})]
+    return [Path(shutil.copy(store / name, shared)) for name in imported]
 
 
 def _programs(store: Path, versions: Mapping[str, str]) -> dict[str, Path]:
@@ -194,67 +206,13 @@ def _programs(store: Path, versions: Mapping[str, str]) -> dict[str, Path]:
     }
 
 
-def _place(
-    build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, CertificateSubject], Pair], host: LabMachine
-) -> None:
-    """Write binaries, certificates and files of one host."""
-    layout = build.layout
-    for each in layout.programs:
-        for name in each.names if host in build.of(each.hosts) else ():
-            program = _local(host, f"{each.to}/{name}")
-            shutil.copyfile(programs[each.stand_in or name], program)
-            program.chmod(0o755)
-    for key, ca in layout.cas.items():
-        _write(host, ca.certificate, build.cas[key].certificate)
-        _write(host, ca.key, build.cas[key].key, mode=0o600)
-    filled = partial(build.filled, host=host)
-    for wanted in layout.certificates:
-        if host in build.of(wanted.hosts):
-            name, sans = filled(wanted.name), filled(wanted.sans)
-            subject = CertificateSubject(name, wanted.organization, *_split(sans.split()))
-            pair = with_quirks(build.issue(wanted.ca, subject), build.cas[wanted.ca], wanted)
-            # Installers copy one certificate to all hosts for which it has the same subject.
-            pair = issued.setdefault((wanted.certificate, subject), pair)
-            _write(host, filled(wanted.certificate), pair.certificate)
-            _write(host, filled(wanted.key), pair.key, mode=0o600)
-    for path, file in layout.files.items():
-        if host in build.of(file.hosts):
-            _write(host, path, filled(file.text).encode(), mode=0o600 if file.secret else 0o644)
-    for path, hosts in layout.private_directories.items():
-        if host in build.of(hosts):
-            host.exec(["install", "-d", "-m", "0700", path])
-
-
-def _split(sans: Iterable[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the names and the addresses of ``sans``."""
-    every = tuple(dict.fromkeys(sans))
-    addresses = tuple(each for each in every if each.replace(".", "").isdigit())
-    return tuple(each for each in every if each not in addresses), addresses
-
-
-def _objects(build: Build) -> str:
-    """Return the Nodes with their pod CIDRs, the DNS of the cluster, and the layout's own objects."""
-    nodes = []
-    for role, kind in build.layout.nodes.items():
-        for host in build.of(role):
-            cidr = build.places[host.name].pod_cidr
-            spec = {"unschedulable": kind.cordoned, **({"podCIDR": cidr, "podCIDRs": [cidr]} if kind.pod_cidr else {})}
-            metadata = {"name": host.name, "labels": kind.labels}
-            nodes.append({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec})
-    dns = render(
-        "coredns/coredns.yaml.j2",
-        cluster_domain="cluster.local",
-        cluster_dns=DNS,
-        coredns_image=images.COREDNS_TAG,
-        coredns_forward="",
-    )
-    return "\n---\n".join([yaml.safe_dump_all(nodes), dns, build.filled(build.layout.objects, build.masters[0])])
-
-
-def _start_runtime(layout: Layout, archives: Iterable[str], host: LabMachine) -> None:
+def _start_runtime(build: Build, archives: Iterable[Path], host: LabMachine) -> None:
     _start(host, ["containerd"])
     for archive in archives:
-        host.exec([f"{layout.directory_of('ctr')}/ctr", "-n", "k8s.io", "images", "import", archive], timeout=120)
+        host.exec(
+            [f"{build.layout.directory_of('ctr')}/ctr", "-n", "k8s.io", "images", "import", share(host, archive)],
+            timeout=120,
+        )
 
 
 def _run(build: Build, command: str, host: LabMachine) -> None:
@@ -271,22 +229,4 @@ def _start(host: LabMachine, units: Iterable[str]) -> None:
 def _kubectl(build: Build, *words: str, stdin: str = "", check: bool = True) -> str:
     path = f"{build.layout.directory_of('kubectl')}/kubectl"
     argv = [path, f"--kubeconfig={build.layout.kubeconfig}", *words]
-    return build.masters[0].exec(argv, stdin=stdin, check=check, timeout=_READY_SECONDS + 10).out.strip()
-
-
-def _write(host: LabMachine, path: str, content: bytes, *, mode: int = 0o644) -> None:
-    local = _local(host, path)
-    local.write_bytes(content)
-    local.chmod(mode)
-
-
-def _local(host: LabMachine, path: str) -> Path:
-    """Return where ``path`` of a host is on this machine; its directory is created."""
-    for name, target in REAL.items():
-        if path.startswith(f"{target}/"):
-            found = host.disk.mount / name / path.removeprefix(f"{target}/")
-            break
-    else:
-        found = host.disk.root / path.removeprefix("/")
-    found.parent.mkdir(parents=True, exist_ok=True)
-    return found
+    return build.masters[0].exec(argv, stdin=stdin, check=check, timeout=_timeout(build) + 10).out.strip()

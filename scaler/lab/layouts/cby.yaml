@@ -151,7 +151,7 @@ files:
       --use-service-account-credentials=true
       --allocate-node-cidrs=true
       --service-cluster-ip-range={{ service_cidr }},fd00:1111::/112
-      --cluster-cidr={{ pod_cidr }},fd00:2222::/112
+      --cluster-cidr={{ pod_cidr }},{{ pod_cidr6 }}
       --node-cidr-mask-size-ipv4=24
       --node-cidr-mask-size-ipv6=120
       {% endfilter %}
@@ -193,9 +193,9 @@ files:
       kind: KubeProxyConfiguration
       clientConnection:
         kubeconfig: /etc/kubernetes/kube-proxy.kubeconfig
-      clusterCIDR: {{ pod_cidr }},fd00:2222::/112
+      clusterCIDR: {{ pod_cidr }},{{ pod_cidr6 }}
       conntrack: {maxPerCore: 0, min: 0}
-      mode: "iptables"
+      mode: "{{ proxy_mode }}"
   /usr/lib/systemd/system/kube-proxy.service:
     text: "{{ service('/usr/local/bin/kube-proxy --config=/etc/kubernetes/kube-proxy.yaml') }}"
 
@@ -224,5 +224,5 @@ objects: |
 
 kubeconfig: /etc/kubernetes/admin.kubeconfig
 control_plane: [etcd, kube-apiserver, kube-nginx]
-units: [kube-nginx, node-routes, kubelet, kube-proxy]
+units: [kube-nginx, kubelet, kube-proxy]
 units_of_masters: [kube-controller-manager, kube-scheduler]

@@ -159,7 +159,7 @@ files:
       clientConnection:
         kubeconfig: "/var/lib/kube-proxy/kubeconfig"
       conntrack: {maxPerCore: 0, min: 0}
-      mode: "iptables"
+      mode: "{{ proxy_mode }}"
       # The masters have no routes to pods.
       iptables: {masqueradeAll: true}
       clusterCIDR: "{{ pod_cidr }}"
@@ -188,7 +188,7 @@ files:
           bind :80
           server ingress-1 {{ masters[0].address }}:30080
 
-options: [--loadbalancer]
+options: [--loadbalancer, --vm]
 balancer_units: [haproxy]
 
 nodes:
@@ -204,5 +204,5 @@ objects: |
 
 kubeconfig: /root/admin.kubeconfig
 control_plane: [etcd, kube-apiserver]
-units: [node-routes, kubelet, kube-proxy]
+units: [kubelet, kube-proxy]
 units_of_masters: [kube-controller-manager, kube-scheduler]

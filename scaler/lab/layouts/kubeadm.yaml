@@ -48,6 +48,7 @@ files:
       apiVersion: kubelet.config.k8s.io/v1beta1
       kind: KubeletConfiguration
       cgroupDriver: cgroupfs
+      clusterDNS: [{{ cluster_dns }}]
       {% if on_cgroup_v1 %}
       failCgroupV1: false
       {% endif %}
@@ -55,6 +56,7 @@ files:
       apiVersion: kubeproxy.config.k8s.io/v1alpha1
       kind: KubeProxyConfiguration
       conntrack: {maxPerCore: 0, min: 0}
+      mode: {{ proxy_mode }}
 
 nodes:
   masters: {}
@@ -65,4 +67,4 @@ init: kubeadm init --config /root/kubeadm.yaml
 join: >-
   kubeadm join {{ masters[0].address }}:6443 --token {{ token }} --discovery-token-unsafe-skip-ca-verification
   --skip-phases preflight
-units: [node-routes, kubelet]
+units: [kubelet]

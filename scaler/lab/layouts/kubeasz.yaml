@@ -44,6 +44,8 @@ certificates:
     organization: system:nodes
     sans: "127.0.0.1 {{ host.address }} {{ host.name }}"
 
+calico_etcd_client: {certificate: /etc/calico/ssl/calico.pem, key: /etc/calico/ssl/calico-key.pem, name: calico}
+
 private_directories: {/var/lib/etcd: masters}
 
 files:
@@ -380,7 +382,7 @@ files:
       healthzBindAddress: 0.0.0.0:10256
       hostnameOverride: "{{ host.name }}"
       metricsBindAddress: 0.0.0.0:10249
-      mode: "iptables"
+      mode: "{{ proxy_mode }}"
   /etc/systemd/system/kube-proxy.service:
     text: |
       [Unit]
@@ -409,5 +411,5 @@ objects: |
     - {apiGroup: rbac.authorization.k8s.io, kind: User, name: kubernetes}
 
 control_plane: [etcd, kube-apiserver]
-units: [kube-lb, node-routes, kubelet, kube-proxy]
+units: [kube-lb, kubelet, kube-proxy]
 units_of_masters: [kube-controller-manager, kube-scheduler]

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Literal
 import yaml
 from pydantic import Field
 
+from scaler.lab.layouts import DEFAULTS, Choices
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ class NodeKind(Value):
 class Layout(Value):
     """How an installer sets up the hosts of a cluster. Texts are Jinja templates.
 
-    The group ``nodes`` has the hosts of the roles in the field ``nodes``. containerd starts first. Then come the
+    The group ``nodes`` has the hosts of the roles in the field ``nodes``. The runtime starts first. Then come the
     command ``init`` and the units of ``control_plane`` on masters, the command ``join`` on workers, ``units`` on all
     nodes, and ``units_of_masters``. ``kubeconfig`` is the administrator's.
     """
@@ -84,11 +85,13 @@ class Layout(Value):
     images: tuple[Image, ...] = ()
     cas: dict[str, LayoutCa] = Field(default={})
     certificates: tuple[Certificate, ...] = ()
+    # If the installer keeps Calico's data in the cluster's etcd: the certificate with which Calico logs in.
+    calico_etcd_client: Certificate | None = None
     files: dict[str, LayoutFile]
     # Directories that only root may enter, with the hosts that have them.
     private_directories: dict[str, Group] = Field(default={})
     nodes: dict[Group, NodeKind]
-    # The options of lab up that give it hosts for etcd or for load balancers, and the units of the latter.
+    # The options of lab up that not every layout takes, and the units of load balancers.
     options: tuple[str, ...] = ()
     balancer_units: tuple[str, ...] = ()
     dual_stack: bool = False
@@ -105,10 +108,19 @@ class Layout(Value):
         return next(each.to for each in self.programs if program in each.names)
 
 
-def read(name: LabLayout) -> Layout:
-    """Return the layout called ``name``."""
-    common, own = (
+def read(name: LabLayout, choices: Choices = DEFAULTS) -> Layout:
+    """Return the layout called ``name``, with the files, units and objects of the chosen parts."""
+    parts = [
         yaml.safe_load(files(__package__).joinpath(f"{each}.yaml").read_text(encoding="utf-8"))
-        for each in ("common", name.value)
-    )
-    return Layout.model_validate({**own, "files": common | own["files"]})
+        for each in (*choices.parts, name.value)
+    ]
+    layout = parts[-1] | {
+        "files": {path: file for part in parts for path, file in part.get("files", {}).items()},
+        "units": [unit for part in parts for unit in part.get("units", ())],
+        "objects": "---\n".join(part["objects"] for part in parts if "objects" in part),
+    }
+    if choices.network.component != "calico":
+        layout["calico_etcd_client"] = None
+    elif client := layout.get("calico_etcd_client"):
+        layout["certificates"].append(client)
+    return Layout.model_validate(layout)

@@ -230,6 +230,9 @@ files:
         min: 0
       hostnameOverride: {{ host.name }}
       clusterCIDR: {{ pod_cidr }}
+      {% if proxy_mode != 'iptables' %}
+      mode: {{ proxy_mode }}
+      {% endif %}
   /usr/lib/systemd/system/kube-apiserver.service:
     hosts: masters
     text: |
@@ -340,7 +343,7 @@ files:
           }
       }
 
-options: [--vip, --etcd]
+options: [--vip, --etcd, --runtime, --vm]
 balancer_units: [nginx, keepalived]
 
 nodes:
@@ -370,5 +373,5 @@ objects: |
     - {apiGroup: rbac.authorization.k8s.io, kind: User, name: kubernetes}
 
 control_plane: [etcd, kube-apiserver]
-units: [node-routes, kubelet, kube-proxy]
+units: [kubelet, kube-proxy]
 units_of_masters: [kube-controller-manager, kube-scheduler]

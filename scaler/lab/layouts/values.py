@@ -19,10 +19,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from datetime import datetime
 
+    from scaler.lab.layouts import Choices
     from scaler.lab.layouts.model import Group, Layout
     from scaler.lab.machine import LabMachine
 
 DNS = str(SERVICE_NETWORK[10])
+POD_NETWORK6 = "fd00:2222::/112"
+_DNS_CACHE = "169.254.20.10"
 _BESIDE_API_SERVER = 16443
 _API_NAMES = "kubernetes kubernetes.default kubernetes.default.svc kubernetes.default.svc.cluster.local"
 
@@ -54,6 +57,7 @@ class Build(NamedTuple):
     secret: bytes
     etcd: tuple[LabMachine, ...]
     balancers: tuple[LabMachine, ...]
+    choices: Choices
 
     def of(self, hosts: Group) -> tuple[LabMachine, ...]:
         """Return the hosts that a data file calls ``hosts``."""
@@ -127,9 +131,16 @@ def _values(build: Build, host: LabMachine) -> dict[str, Any]:
         "service_cidr": str(SERVICE_NETWORK),
         "api_service": str(SERVICE_NETWORK[1]),
         "api_names": f"{_API_NAMES} {endpoint}",
-        "cluster_dns": DNS,
+        "pod_cidr6": POD_NETWORK6,
+        "dual_stack": build.layout.dual_stack,
+        "proxy_mode": build.choices.proxy_mode.value,
+        "runtime": build.choices.runtime.value,
+        "dns_service": DNS,
+        "cluster_dns": _DNS_CACHE if build.choices.dns_cache else DNS,
+        "busybox_image": images.BUSYBOX_TAG,
+        "coredns_image": images.COREDNS_TAG,
         "pause_image": images.PAUSE_TAG,
-        "on_cgroup_v1": build.on_cgroup_v1,
+        "on_cgroup_v1": build.on_cgroup_v1 and not host.spec.vm,
         "bridge": _bridge(own),
         "routes": _routes(own, places),
     }

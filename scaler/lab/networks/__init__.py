@@ -11,6 +11,7 @@ class LabNetwork(StrEnum):
     routed = "routed"
     calico_vxlan = "calico-vxlan"
     calico_bgp = "calico-bgp"
+    calico_ipip = "calico-ipip"
     calico_reflectors = "calico-reflectors"
     calico_policy = "calico-policy"
     flannel = "flannel"
