@@ -23,7 +23,7 @@
           - [/usr/bin/python3, "{{ bin_dir }}/pod-routes", "--clean"]
         wipe: "{{ _filled.worker }}"
         filled_by_pods: "{{ _filled.network }}"
-        networks: "{{ scaler_pod_networks | default([pod_cidr]) }}"
+        networks: "{{ scaler_pod_networks | default(pod_cidr | split(',')) }}"
     # The host has no receipt, so scaler has searched for the parts of the node.
     - name: Reset a node that another installer set up
       scaler_detach:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
 _READS = re.compile(
-    r"(cat|date|ls|test|true|journalctl|systemctl (show|cat)|ip -json address show)\b.*"
+    r"(cat|date|ls|test|true|journalctl|systemctl (show|cat)|ip -o address show)\b.*"
     r"|\S+ - (\w+\.read\w*|https\.send|running\.commands|boot\.current)"
     r"|\S+ -c .*AF_UNIX.* show stat \S+|sh -c test .*getsebool.*",
     re.DOTALL,

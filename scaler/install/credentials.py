@@ -116,7 +116,7 @@ def _with_names(subject: CertificateSubject, names: Iterable[str]) -> Certificat
 def apiserver_subject(cluster: Cluster, host: Host) -> CertificateSubject:
     """Return the certificate subject of the API server on ``host``, with the names and addresses of the inventory."""
     settings = cluster.settings
-    first = str(next(ipaddress.ip_network(settings.service_cidr).hosts()))
+    first = str(next(ipaddress.ip_network(settings.service_networks[0]).hosts()))
     service = "kubernetes.default.svc"
     dns = ("kubernetes", "kubernetes.default", service, f"{service}.{settings.cluster_domain}", "localhost", host.name)
     balancers = (name for balancer in cluster.loadbalancers for name in (balancer.name, balancer.address))

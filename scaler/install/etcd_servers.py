@@ -23,7 +23,7 @@ unit=kube-apiserver.service; pid=$(systemctl show --property=MainPID $unit | cut
 systemctl "$1" $unit & job=$!
 left=50
 while [ "$pid" != 0 ] && [ -d "/proc/$pid" ] && kill -0 $job 2> /dev/null; do
-  [ $left = 50 ] && ss -ltnp 'sport = :6443' | grep -q "pid=$pid," || left=$((left - 1))
+  [ $left = 50 ] && ss -ltnp | grep -q "pid=$pid," || left=$((left - 1))
   [ $left -gt 0 ] || kill -KILL "$pid"
   sleep 0.1
 done

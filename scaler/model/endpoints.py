@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_interface, ip_network
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -28,7 +28,27 @@ def is_loopback(host: str) -> bool:
         return False
 
 
-def routable_ipv6(addresses: Iterable[str]) -> str:
-    """Return the shortest IPv6 address that other hosts can reach (temporary ones are long); empty if there is none."""
-    parsed = [ip_address(each.partition("/")[0]) for each in addresses if ":" in each]
-    return min((str(each) for each in parsed if not (each.is_link_local or each.is_loopback)), key=len, default="")
+def split_pair(text: str) -> tuple[str, ...]:
+    """Return the networks or addresses in ``text``, which has none, one, or a pair with a comma; IPv4 is first."""
+    return tuple(sorted(filter(None, text.split(",")), key=lambda each: ":" in each))
+
+
+def first_ipv6(values: Iterable[str]) -> str:
+    """Return the first IPv6 network or address in ``values``; empty if there is none."""
+    return next((each for each in values if ":" in each), "")
+
+
+def routable_ipv6(addresses: Iterable[str], near: str = "") -> str:
+    """Return the IPv6 address for a node out of the ``addresses`` of its interface, which have prefix lengths.
+
+    An address in the subnet of ``near``, another node's address, is preferred. One with /128 may be a VIP, and a long
+    one may be generated, so these are chosen last. The result is empty if other hosts can reach no address.
+    """
+    ranked = []
+    for each in (ip_interface(text) for text in addresses if ":" in text):
+        single = each.network.num_addresses == 1
+        # DHCPv6 also assigns /128.
+        subnet = ip_network((each.ip, 64), strict=False) if single else each.network
+        if not (each.ip.is_link_local or each.ip.is_loopback):
+            ranked.append((not (near and ip_address(near) in subnet), single, len(str(each.ip)), str(each.ip)))
+    return min(ranked)[-1] if ranked else ""

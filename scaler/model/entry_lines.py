@@ -89,9 +89,9 @@ def route(line: str, pod_network: str) -> tuple[str, str] | None:
 
 
 def is_pod_cidr(text: str, pod_network: str) -> bool:
-    """Return whether ``text`` can be one node's part of the pod network."""
+    """Return whether ``text`` can be one node's part of the pod network, which may be a pair."""
     try:
-        part, whole = ip_network(text), ip_network(pod_network)
+        part, networks = ip_network(text), [ip_network(each) for each in pod_network.split(",")]
     except ValueError:
         return False
-    return part.network_address in whole and whole.prefixlen < part.prefixlen < part.max_prefixlen
+    return any(part.network_address in n and n.prefixlen < part.prefixlen < part.max_prefixlen for n in networks)

@@ -11,7 +11,7 @@ from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validat
 from scaler.model import versions
 from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import TimeoutFactor
-from scaler.model.endpoints import join_host_port
+from scaler.model.endpoints import join_host_port, split_pair
 from scaler.model.hooks import Hook
 from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, labels_and_taints
 from scaler.model.names import (
@@ -22,6 +22,7 @@ from scaler.model.names import (
     Domain,
     Endpoint,
     ImageName,
+    Ipv6Address,
     Network,
     NodeName,
     Port,
@@ -44,6 +45,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 DEFAULT_PYTHON = "/usr/bin/python3"
+# The variables with the size of a node's pod CIDR, in the order of ``Settings.pod_networks``.
+NODE_MASKS = ("pod_cidr_node_mask", "pod_cidr_node_mask_ipv6")
 _GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
 FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(number_as_text)]
 
@@ -96,7 +99,8 @@ class Host(Subject):
 
     ``node_ip`` is the host's address in the cluster, if the operator gave one beside the address for SSH. A host with
     only a DNS name has ``resolved_ip``, from its Node or from DNS, or else the reason in ``unresolved``. Without
-    ``arch``, a host has the cluster's architecture.
+    ``arch``, a host has the cluster's architecture. ``node_ip6`` is its IPv6 address in a dual-stack cluster, if the
+    operator chose one.
     """
 
     name: NodeName
@@ -106,6 +110,7 @@ class Host(Subject):
     failure_domain: FailureDomain | None = None
     variables: dict[str, JsonValue] = Field(default={})
     node_ip: Address | None = _IF_SET
+    node_ip6: Ipv6Address | None = _IF_SET
     resolved_ip: Address | None = _IF_SET
     unresolved: str = Field(default="", exclude=True)
     arch: Architecture | None = _IF_SET
@@ -182,6 +187,7 @@ class Settings(WrittenValue):
     api_endpoint: Endpoint = Field(description="HOST:PORT at which clients reach the API, like 192.0.2.10:6443")
     pod_cidr: Network = Field(description="the network of all pods, like 10.244.0.0/16")
     pod_cidr_node_mask: int = Field(default=24, ge=8, le=128)
+    pod_cidr_node_mask_ipv6: int = Field(default=64, ge=8, le=128)
     service_cidr: Network = Field(description="the network of Services, like 10.96.0.0/16")
     cluster_dns: Address = Field(description="the address of the cluster's DNS Service, like 10.96.0.10")
     cluster_domain: Domain = "cluster.local"
@@ -224,6 +230,8 @@ class Settings(WrittenValue):
     vip: Address | None = None
     vrrp_router_id: int = Field(default=117, ge=1, le=255)
     local_api_port: Port = 6443
+    local_balancer_on_masters: bool = True
+    api_server_port: Port = 6443
     etcd_client: EtcdClient | None = None
     etcd_snapshots: int = Field(default=3, ge=1)
     etcd_stall_seconds: int = Field(default=300, ge=1)
@@ -249,15 +257,18 @@ class Settings(WrittenValue):
 
     @model_validator(mode="after")
     def _networks_are_consistent(self) -> Settings:
-        pods, services = ipaddress.ip_network(self.pod_cidr), ipaddress.ip_network(self.service_cidr)
-        if pods.overlaps(services):
-            raise ValueError(f"pod_cidr {pods} and service_cidr {services} overlap")
-        if ipaddress.ip_address(self.cluster_dns) not in services:
+        services = [ipaddress.ip_network(each) for each in self.service_networks]
+        for name, (text, mask) in zip(NODE_MASKS, self.node_masks.items(), strict=False):
+            pods = ipaddress.ip_network(text)
+            # An adopted cluster already runs with its networks.
+            if not self.adopted and (other := next(filter(pods.overlaps, services), None)):
+                raise ValueError(f"pod_cidr {pods} and service_cidr {other} overlap")
+            if not pods.prefixlen <= mask <= pods.max_prefixlen:
+                raise ValueError(f"{name} {mask} does not match pod_cidr {pods}")
+        if not any(ipaddress.ip_address(self.cluster_dns) in each for each in services):
             cache = ipaddress.ip_address(self.cluster_dns).is_link_local
             hint = "; give the DNS Service's address, and the cache's in kubelet_config: {clusterDNS: […]}" * cache
-            raise ValueError(f"cluster_dns {self.cluster_dns} is not in service_cidr {services}{hint}")
-        if not pods.prefixlen <= self.pod_cidr_node_mask <= pods.max_prefixlen:
-            raise ValueError(f"pod_cidr_node_mask {self.pod_cidr_node_mask} does not match pod_cidr {pods}")
+            raise ValueError(f"cluster_dns {self.cluster_dns} is not in service_cidr {self.service_cidr}{hint}")
         return self
 
     @model_validator(mode="after")
@@ -285,8 +296,33 @@ class Settings(WrittenValue):
         A master uses its own API server, any other host the load balancer, which can be a local one on the host.
         """
         if master:
-            return join_host_port(host.address, 6443)
+            return join_host_port(host.address, self.api_server_port)
         return f"127.0.0.1:{self.local_api_port}" if self.loadbalancer == "local" else self.api_endpoint
+
+    @property
+    def adopted(self) -> bool:
+        """Whether another installer set up the cluster."""
+        return bool(self.masters_from_reference or self.worker_model or self.refused_commands)
+
+    @property
+    def pod_networks(self) -> tuple[str, ...]:
+        """The one or two networks in ``pod_cidr``; IPv4 is first."""
+        return split_pair(self.pod_cidr)
+
+    @property
+    def service_networks(self) -> tuple[str, ...]:
+        """The one or two networks in ``service_cidr``; IPv4 is first."""
+        return split_pair(self.service_cidr)
+
+    @property
+    def dual_stack(self) -> bool:
+        """Whether pods have an IPv4 and an IPv6 address."""
+        return len(self.pod_networks) > 1
+
+    @property
+    def node_masks(self) -> dict[str, int]:
+        """The prefix length of a node's pod CIDR, by pod network."""
+        return dict(zip(self.pod_networks, (self.pod_cidr_node_mask, self.pod_cidr_node_mask_ipv6), strict=False))
 
     @property
     def balancer_on_each_node(self) -> bool:
@@ -404,7 +440,8 @@ class Cluster(Value):
     def _addresses_are_unique(self) -> Cluster:
         owner: dict[object, str] = {}
         for host in self.hosts().values():
-            for key, address in ((host.address, host.address), (host.connection.target, host.connection.address)):
+            own = [each for each in (host.address, host.node_ip6) if each]
+            for key, address in [*zip(own, own, strict=True), (host.connection.target, host.connection.address)]:
                 if (other := owner.setdefault(key, host.name)) != host.name:
                     raise ValueError(f"address {address} belongs to both {other} and {host.name}")
             bmc = host.power if host.power and host.power.power != "command" else None

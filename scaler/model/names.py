@@ -100,17 +100,27 @@ def _ssh_endpoint(text: str) -> str:
     return join_host_port(_ssh_host(host), port)
 
 
-def _one_network(given: object) -> object:
-    if "," in str(given):
-        raise ValueError("must be one network: scaler uses one address family, in a dual-stack cluster the primary one")
-    return given
+def _list_as_text(given: object) -> object:
+    return ",".join(map(str, given)) if isinstance(given, list) else given
 
 
-def _network(text: str) -> str:
+def _networks(text: str) -> str:
     try:
-        return str(ipaddress.ip_network(text))
+        parts = [ipaddress.ip_network(part) for part in re.split(", ?", text)]
     except ValueError as e:
         raise ValueError(f"is not a network: {e}") from None
+    if "%" in text:
+        raise ValueError("is not a network: it has a zone")
+    if len({part.version for part in parts}) < len(parts):
+        raise ValueError("must be one network, or an IPv4 and an IPv6 network")
+    return ",".join(map(str, parts))
+
+
+def _ipv6_address(text: str) -> str:
+    address = ipaddress.ip_address(node_address(text))
+    if not isinstance(address, ipaddress.IPv6Address) or address.is_link_local or address.ipv4_mapped:
+        raise ValueError("is not a global or unique local IPv6 address")
+    return str(address)
 
 
 def matches(pattern: re.Pattern[str], what: str) -> AfterValidator:
@@ -147,11 +157,13 @@ def _endpoint(text: str) -> str:
 
 NodeName = Annotated[str, AfterValidator(_node_name)]
 Address = Annotated[str, AfterValidator(node_address)]
+Ipv6Address = Annotated[str, AfterValidator(_ipv6_address)]
 SshHost = Annotated[str, AfterValidator(_ssh_host)]
 CertificateName = Annotated[str, AfterValidator(_certificate_name)]
 SshEndpoint = Annotated[str, AfterValidator(_ssh_endpoint)]
 Architecture = Literal["amd64", "arm64"]
-Network = Annotated[str, BeforeValidator(_one_network), AfterValidator(_network)]
+# One network, or the pair of a dual-stack cluster with a comma between them.
+Network = Annotated[str, BeforeValidator(_list_as_text), AfterValidator(_networks)]
 User = Annotated[str, BeforeValidator(number_as_text), matches(_USER, "a user's name")]
 Port = Annotated[int, Field(ge=1, le=65535)]
 Version = Annotated[str, BeforeValidator(_version), matches(_VERSION, "a version like 1.20.2")]

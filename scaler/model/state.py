@@ -8,6 +8,8 @@ from typing import Generic, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 
+from scaler.model.endpoints import first_ipv6
+
 MASTER_ROLES = ("control-plane", "controlplane", "master")
 # Keeps pods off a joining Node, in place of a cordon.
 STARTUP_TAINT = "startup-taint.cluster-autoscaler.kubernetes.io/scaler-joining"
@@ -90,6 +92,7 @@ class NodeSpec(ApiObject):
     """spec of a Node; scaler's startup taint counts as a cordon."""
 
     pod_cidr: str | None = Field(default=None, alias="podCIDR")
+    listed_pod_cidrs: tuple[str, ...] = Field(default=(), alias="podCIDRs")
     provider_id: str = Field(default="", alias="providerID")
     taints: tuple[Taint, ...] = ()
     unschedulable: bool = Field(default=False, validate_default=True)
@@ -98,6 +101,11 @@ class NodeSpec(ApiObject):
     @classmethod
     def _or_joining(cls, cordoned: object, info: ValidationInfo) -> bool:
         return bool(cordoned) or any(each.key == STARTUP_TAINT for each in info.data.get("taints", ()))
+
+    @property
+    def pod_cidrs(self) -> tuple[str, ...]:
+        """Return the pod CIDR of each address family."""
+        return self.listed_pod_cidrs or ((self.pod_cidr,) if self.pod_cidr else ())
 
 
 class NodeStatus(ApiObject):
@@ -177,6 +185,11 @@ class Node(ApiObject):
     def internal_ip(self) -> str:
         """Return the InternalIP, or an empty string until the kubelet reports it."""
         return next((a.address for a in self.status.addresses if a.type == "InternalIP"), "")
+
+    @property
+    def internal_ip6(self) -> str:
+        """Return the IPv6 InternalIP, or an empty string if the kubelet reports none."""
+        return first_ipv6(a.address for a in self.status.addresses if a.type == "InternalIP")
 
 
 class CsrSpec(ApiObject):

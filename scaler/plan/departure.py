@@ -141,7 +141,7 @@ class Departure:
     def _is_internal(self, address: str) -> bool:
         """Return whether ``address`` is of a pod, a Service, or only valid on its own host or link."""
         settings, parsed = self.cluster.settings, ip_address(address)
-        inside = any(parsed in ip_network(each) for each in (settings.pod_cidr, settings.service_cidr))
+        inside = any(parsed in ip_network(each) for each in (*settings.pod_networks, *settings.service_networks))
         return inside or parsed.is_loopback or parsed.is_link_local
 
     def _incoming(self) -> Iterator[tuple[str, str]]:

@@ -536,8 +536,8 @@ class FakeControlPlane:
                 return SshResult(int(host.name not in self.balancers), "", "")
             case ["cat", "/var/lib/scaler/master.json"] if machine.claim:
                 return SshResult(0, json.dumps({"claim": machine.claim}), "")
-            case ["ip", "-json", "address", "show"]:
-                return SshResult(0, json.dumps(self._addresses(host)), "")
+            case ["ip", "-o", "address", "show"]:
+                return SshResult(0, self._addresses(host), "")
             case ["cat", "/etc/kubernetes/kube-apiserver.env" as path]:
                 return SshResult(0, f"ETCD_SERVERS={machine.files[path]}\n", "")
             case ["cat", "/etc/machine-id"]:
@@ -594,12 +594,10 @@ class FakeControlPlane:
             self._did(f"{state} {name} {server.partition('/')[2]}")
         return SshResult(0, balancer.talk(command), "")
 
-    def _addresses(self, host: Host) -> list[dict[str, Any]]:
+    def _addresses(self, host: Host) -> str:
         mine = [host.address, *(["10.0.0.100"] if self.settings.vip and host.name == self.holder else [])]
-        return [
-            {"ifname": "lo", "addr_info": [{"family": "inet", "local": "127.0.0.1"}]},
-            {"ifname": "eth0", "addr_info": [{"family": "inet", "local": address} for address in mine]},
-        ]
+        lines = (f"2: eth0    inet {address}/24 scope global eth0" for address in mine)
+        return "\n".join(["1: lo    inet 127.0.0.1/8 scope host lo", *lines])
 
     def _running(self, machine: Machine) -> dict[str, Any]:
         """Tell processes with their arguments, and the certificates that are on the machine."""

@@ -52,6 +52,12 @@ api_endpoint: 192.0.2.10:6443
 # Port of the load balancers on the workers with loadbalancer: local or existing-local.
 # local_api_port: 6443
 
+# With loadbalancer: existing-local, whether the masters run that load balancer too. scaler adopt sets it.
+# local_balancer_on_masters: true
+
+# Port of each master's own API server in an adopted cluster. scaler adopt sets it.
+# api_server_port: 6443
+
 # How scaler queries etcd on the hosts of its members, if another installer set it up: files of these hosts, the
 # directory of etcdctl, and whether etcd speaks TLS at 127.0.0.1. in_pod: true takes etcdctl from the member's
 # container; quota_bytes is the members' quota-backend-bytes, used if they do not report it. scaler adopt writes it.
@@ -117,13 +123,18 @@ api_endpoint: 192.0.2.10:6443
 # ---- The cluster's networks ------------------------------------------------------------------------------------------
 
 # Network of all pods. Needed. Overlaps neither the hosts' network nor any route they have. Never changes in a cluster.
+# A dual-stack cluster has a pair here and in service_cidr, IPv4 first: 10.244.0.0/16,fd00:10:244::/56
 pod_cidr: 10.244.0.0/16
 
 # Bits of the prefix that each node gets out of pod_cidr, 8 to 128. With 24, a /16 holds 256 nodes of 254 pods.
 # As the controller manager's --node-cidr-mask-size; set it before scaler init.
 # pod_cidr_node_mask: 24
 
+# The same for the IPv6 network of a pair; at most 16 bits longer than the network's own prefix.
+# pod_cidr_node_mask_ipv6: 64
+
 # Network of Services. Needed. Its first address is that of the API. Never changes in a cluster.
+# The IPv6 network of a pair is /108 or smaller: 10.96.0.0/16,fd00:10:96::/112
 service_cidr: 10.96.0.0/16
 
 # Address of the cluster's DNS Service, inside service_cidr. Kubelets configure it in pods. Needed, even if no DNS runs
@@ -260,6 +271,10 @@ runc_version: "1.4.5"
 
 # The host's address in the cluster, if it is not the one for SSH. Per host in hosts.yml; kubespray's ip counts too.
 # node_ip: 192.0.2.21
+
+# The host's IPv6 address in a dual-stack cluster. Per host in hosts.yml. By default scaler chooses one of the interface
+# that has node_ip. Needed if you run ansible-playbook by hand.
+# node_ip6: ""
 
 # User that logs in, also like jane.doe, jane@corp.example or 'CORP\jane'. Any other than root needs sudo without
 # requiretty, and without a password unless ansible_become_password is set.
@@ -406,7 +421,7 @@ runc_version: "1.4.5"
 # Name of the Node. By default the host's inventory name.
 # node_name: w1
 
-# The Node's pod CIDR. Empty leaves the CNI configuration that is on the host.
+# The Node's pod CIDR, or its pair. Empty leaves the CNI configuration that is on the host.
 # node_pod_cidr: ""
 
 # The CA's certificate on this machine. By default ca.crt in pki_dir.

@@ -22,12 +22,12 @@ if TYPE_CHECKING:
 _PLACE = ("pool", "failure_domain")
 # kubeasz has the name of a host's Node in k8s_nodename, kubespray its address in the cluster in ip.
 _NODE_NAME, _NODE_IP = "k8s_nodename", ("node_ip", "ip")
-_ARCH = "kubernetes_arch"
+_ARCH, _NODE_IP6 = "kubernetes_arch", "node_ip6"
 # Variables of the cluster that may differ between hosts.
 OF_EACH_HOST = frozenset({"cgroup_driver"})
 _SAME = re.compile(r"|\{\{\s*ansible_host\s*\}\}")
 # The variables that describe one host, even where the cluster's variables are in a file of their own.
-NAMES = (*_PLACE, _NODE_NAME, *_NODE_IP, _ARCH, *connections.NAMES, *power.NAMES)
+NAMES = (*_PLACE, _NODE_NAME, *_NODE_IP, _NODE_IP6, _ARCH, *connections.NAMES, *power.NAMES)
 _VARIABLES = {"arch": _ARCH, **{field: names[0] for field, names in connections.VARIABLES.items()}}
 
 
@@ -51,6 +51,7 @@ class Builder:
             "listed_as": "" if node == name else name,
             "connection": {**shared["connection"], "address": connections.address(where, name, values)},
             **_node_ip(where, values),
+            _NODE_IP6: values.get(_NODE_IP6) or None,
             "power": power.build(where, values, self._directory) if "power" in values else None,
         }
         return validate(where, fields, {**_VARIABLES, "node_ip": "node_ip" if "node_ip" in values else "ip"})
@@ -72,7 +73,7 @@ class Builder:
 @cache
 def _shared_variables() -> set[str]:
     """Return the variables that a Host keeps, without those that say which machine it is."""
-    own = {_NODE_NAME, *_NODE_IP, *connections.VARIABLES["address"], *power.NAMES}
+    own = {_NODE_NAME, *_NODE_IP, _NODE_IP6, *connections.VARIABLES["address"], *power.NAMES}
     return {*NAMES, *OF_EACH_HOST, *variables.types().keys() - Settings.model_fields.keys()} - own
 
 

@@ -29,7 +29,7 @@ def _clients(context: StepContext) -> CniClients:
 def pod_networks(context: StepContext) -> list[str]:
     """Return the networks of the pods: ``pod_cidr``, and those in the CNI's own objects."""
     settings = context.cluster.settings
-    found = {settings.pod_cidr}
+    found = set(settings.pod_networks)
     # A host is also reset while the API is unreachable.
     with suppress(ScalerError):
         found.update(cni.driver_for(settings.cni).read(_clients(context)).cidrs)

@@ -20,12 +20,14 @@ local_api_port: 6443
 node_ip: >-
   {{ ip | default(ansible_host if ansible_host is match('[0-9.]+$|.*:')
   else undef(hint=inventory_hostname ~ ' has only a DNS name: set node_ip to its address in the cluster')) }}
+node_ip6: ""
 node_name: "{{ inventory_hostname | lower | trim('.') }}"
 operating_system: debian
 overwrite_files: []
 runtime_source: distribution
 pause_image: registry.k8s.io/pause:3.9
 pod_cidr_node_mask: 24
+pod_cidr_node_mask_ipv6: 64
 vip: ""
 vrrp_router_id: 117
 

@@ -48,6 +48,9 @@ argument_specs:
       node_ip:
         type: str
         description: The Node's InternalIP.
+      node_ip6:
+        type: str
+        description: The Node's IPv6 InternalIP in a dual-stack cluster.
       node_name:
         type: str
         description: The Node's name.
@@ -66,6 +69,9 @@ argument_specs:
       pod_cidr_node_mask:
         type: int
         description: Prefix length of a node's part of the pod network.
+      pod_cidr_node_mask_ipv6:
+        type: int
+        description: Prefix length of a node's part of the IPv6 pod network in a dual-stack cluster.
       vip:
         type: str
         description: Address that Keepalived moves between the load balancers; empty for none.

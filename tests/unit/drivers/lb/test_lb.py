@@ -61,8 +61,8 @@ class Hosts:
                 return SshResult(
                     int(not there), self.files.get(path, ""), "" if there else f"cat: {path}: No such file"
                 )
-            case ["ip", "-json", "address", "show"]:
-                return SshResult(0, json.dumps([{"ifname": "eth1", "addr_info": [{"local": host.address}]}]), "")
+            case ["ip", "-o", "address", "show"]:
+                return SshResult(0, f"3: eth1    inet {host.address}/24 scope global eth1", "")
             case ["systemctl", "show", _, "nginx.service"]:
                 return SshResult(0, "ActiveState=active\n", "")
             case ["systemctl", "reload", unit]:

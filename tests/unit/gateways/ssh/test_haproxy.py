@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import json
 import socket
 import subprocess
 import threading
@@ -129,21 +128,11 @@ def test_a_missing_socket_fails_with_a_hint(here: Here, tmp_path: Path) -> None:
     assert caught.value.hint == "systemctl status haproxy there"
 
 
-SHOWN = [
-    {"ifname": "lo", "addr_info": [{"family": "inet", "local": "127.0.0.1"}]},
-    {"ifname": "eth0", "addr_info": [{"local": "10.0.0.21"}, {"local": "10.0.0.100"}, {"family": "inet6"}]},
-    {"ifname": "dummy0"},
-]
-
-
-def test_each_address_of_a_host_is_on_its_interface() -> None:
-    found = addresses.interfaces(FixedOutput(SshResult(0, json.dumps(SHOWN), "")), LB1)
-    assert found == {"127.0.0.1": "lo", "10.0.0.21": "eth0", "10.0.0.100": "eth0"}
-
-
 def test_an_address_that_no_interface_has_is_reported() -> None:
     with pytest.raises(ScalerError, match=r"lb1: no interface has 10\.0\.0\.99"):
-        addresses.interface_of(FixedOutput(SshResult(0, json.dumps(SHOWN), "")), LB1, "10.0.0.99")
+        addresses.interface_of(
+            FixedOutput(SshResult(0, "2: eth0    inet 10.0.0.21/24 scope global", "")), LB1, "10.0.0.99"
+        )
 
 
 def test_a_failure_of_ip_is_reported_with_its_message() -> None:
