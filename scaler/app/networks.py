@@ -54,12 +54,14 @@ class NetworkSnapshot(NamedTuple):
         return (*self.network.warnings, *([fails] if self.proxy.fails else []))
 
 
-def inspect(session: Session, state: ClusterState, *, without: Collection[str] = ()) -> NetworkSnapshot:
+def inspect(
+    session: Session, state: ClusterState, *, without: Collection[str] = (), lost: Sequence[Host] = ()
+) -> NetworkSnapshot:
     """Read the network from its own API, and the kube-proxy mode from Ready nodes, except those in ``without``."""
     kubelets: list[Sequence[str]] = []
     with Threads(1) as pool:
         pending = pool.submit(_read_proxy, session, state, without, kubelets)
-        found = cni.driver_for(session.cluster.settings.cni).examine(clients(session), network(session))
+        found = cni.driver_for(session.cluster.settings.cni).examine(clients(session), network(session, lost))
         proxy = pending.result()
     if not proxy.mode and found.replaces_proxy and not session.cluster.settings.kube_proxy_mode:
         # No node reported a mode, but the configuration of the network shows that it replaces kube-proxy.
@@ -67,21 +69,21 @@ def inspect(session: Session, state: ClusterState, *, without: Collection[str] =
     return NetworkSnapshot(found, proxy, profiles.of_commands("kubelet", kubelets) if kubelets else "")
 
 
-def network(session: Session) -> Network:
-    """Read the pod network only."""
-    return cni.driver_for(session.cluster.settings.cni).read(clients(session))
+def network(session: Session, lost: Sequence[Host] = ()) -> Network:
+    """Read the pod network only; ``lost`` are members of etcd that the session's cluster lacks."""
+    return cni.driver_for(session.cluster.settings.cni).read(clients(session, lost))
 
 
-def clients(session: Session) -> CniClients:
+def clients(session: Session, other_members: Sequence[Host] = ()) -> CniClients:
     """Return the clients for the network's driver."""
-    return CniClients(session.cluster, session.kube, session.ssh, session.etcd)
+    return CniClients(session.cluster, session.kube, session.ssh, session.etcd, other_members)
 
 
-def may_leave(session: Session, names: Sequence[str], state: ClusterState) -> Network:
+def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost: Sequence[Host] = ()) -> Network:
     """Return the network if ``names`` is not empty; raises GuardError if it does not work without these nodes."""
     if not names:
         return Network()
-    driver, found = cni.driver_for(session.cluster.settings.cni), network(session)
+    driver, found = cni.driver_for(session.cluster.settings.cni), network(session, lost)
     why = driver.may_leave(found, names, state.nodes)
     if why:
         raise GuardError(

@@ -203,6 +203,14 @@ class InstallerMismatch(Value):
     next: str
 
 
+class EtcdListMismatch(Value):
+    """How the pod network's list of etcd members differs from the members; it ``works`` with one healthy member."""
+
+    message: str
+    next: str
+    works: bool
+
+
 class Status(AliasedValue):
     """The whole snapshot; ``hosts`` has the SSH error of each queried host, empty if it answered.
 
@@ -234,6 +242,7 @@ class Status(AliasedValue):
     repairs: dict[str, tuple[str, ...]] = Field(default={}, exclude=True)
     api_clients: tuple[ApiClient, ...] = ()
     installer: InstallerMismatch | None = None
+    cni_etcd_list: EtcdListMismatch | None = Field(default=None, exclude_if=lambda value: value is None)
     missing_nodes: tuple[str, ...] = ()
     foreign_nodes: tuple[str, ...] = ()
     runs: tuple[RunSnapshot, ...] = ()

@@ -360,6 +360,8 @@ def _membership(status: Status) -> Iterator[Problem]:
 
 
 def _clients(status: Status) -> Iterator[Problem]:
+    if mismatch := status.cni_etcd_list:
+        yield Problem(message=mismatch.message, next=mismatch.next, warning=mismatch.works)
     same = dict[tuple[str, str, str], list[str]]()
     for each in status.api_clients:
         same.setdefault((each.component, each.file, each.master), []).append(each.host)

@@ -27,6 +27,7 @@ MODULES = {
     "endpoint_moved": "steps.control_plane.move_endpoint:MOVE_ENDPOINT",
     "entries_added": "steps.workers.entries:ADD_ENTRIES",
     "entries_removed": "steps.workers.entries:REMOVE_ENTRIES",
+    "etcd_clients_updated": "steps.etcd.clients:UPDATE_ETCD_CLIENTS",
     "etcd_installed": "steps.cluster.first_hosts:INSTALL_ETCD",
     "etcd_lists_rolled": "steps.control_plane.restart_api_servers:RESTART_API_SERVERS",
     "etcd_snapshot": "steps.etcd.snapshot:SNAPSHOT_ETCD",

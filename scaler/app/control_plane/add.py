@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
-from scaler.app.control_plane import addition, balancer_checks, balancer_files
+from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients
 from scaler.errors import InputError, PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.membership import RowKind
@@ -59,7 +59,8 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     later = repair.balancer_warnings(context.plan, cluster, context.balancers_down)
     plan = repair.plan(change, cluster, hosts, wrong, all_ready=not down, later=later)
-    plan = plan.model_copy(update={"skipped": session.skipped_balancers})
+    plan = etcd_clients.add_to_plan(session, plan)
+    plan = plan.model_copy(update={"hosts": () if plan.empty else tuple(hosts), "skipped": session.skipped_balancers})
     return balancer_files.add_to_plan(session.context(plan), session.ssh)
 
 
@@ -81,7 +82,8 @@ def plan_masters(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     """Inspect the cluster and the new hosts, and return the plan; nothing is changed."""
     if _are_members(hosts, session.cluster.masters):
         return plan_repair(session, "add-master", hosts, progress)
-    return session.with_balancers(plan_new_masters(session, hosts, allow_even=allow_even, progress=progress))
+    plan = plan_new_masters(session, hosts, allow_even=allow_even, progress=progress)
+    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def plan_new_masters(
@@ -131,7 +133,8 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     plan = add_etcd.plan(
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
     )
-    return session.with_balancers(plan.model_copy(update={"follows": snapshot.existing.follows}))
+    plan = plan.model_copy(update={"follows": snapshot.existing.follows})
+    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

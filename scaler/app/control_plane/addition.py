@@ -147,7 +147,8 @@ def _inspect_cluster(
     new = [host for host in hosts if host.name not in listed]
     findings, network = [], networks.NetworkSnapshot()
     if becomes == "masters" and hosts:
-        network = networks.inspect(session, state, without=[host.name for host in (*hosts, *lost)])
+        away = [host.name for host in (*hosts, *lost)]
+        network = networks.inspect(session, state, without=away, lost=lost if cluster.own_etcd else ())
     addition, build = running.addition_of(new), MasterBuild()
     if new:
         staying = state.model_copy(update={"nodes": tuple(node for node in state.nodes if node.name not in dead)})

@@ -117,7 +117,7 @@ def inspect(
                 session, endpoint.for_clients(cluster, hosts, moves), state, hosts, dead=dead
             )
         nodes = [host.name for host in hosts if group == "masters"]
-        network = networks.may_leave(remaining, nodes, state)
+        network = networks.may_leave(remaining, nodes, state, hosts if dead and cluster.own_etcd else ())
         drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
         return Removal(
             hosts=tuple(ordered),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import removal
+from scaler.app.control_plane import etcd_clients, removal
 from scaler.errors import InputError
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_etcd, remove_master
@@ -27,7 +27,8 @@ def plan_masters(
 ) -> Plan:
     """Inspect the cluster and the masters to remove, and return the plan; nothing is changed."""
     leaving = removal.inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress)
-    return session.with_balancers(remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even))
+    plan = remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even)
+    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -53,7 +54,8 @@ def plan_members(
             hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",
         )
     leaving = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
-    return session.with_balancers(remove_etcd.plan(cluster, leaving, allow_even=allow_even))
+    plan = remove_etcd.plan(cluster, leaving, allow_even=allow_even)
+    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import add, removal, remove
+from scaler.app.control_plane import add, etcd_clients, removal, remove
 from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.plan.plan import Drain
@@ -51,7 +51,8 @@ def prepare(
         if leaving and not dead and (unhealthy or (cluster.settings.masters_are_nodes and not removed.seen[old].uid)):
             e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
         raise
-    return session.with_balancers(replace_master.plan(cluster, removed, added))
+    plan = replace_master.plan(cluster, removed, added)
+    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -21,8 +21,16 @@ from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig, lease
 from scaler.gateways.parallel import catch_error, run_each, timeout_error
 from scaler.gateways.timeouts import Exact, scaled
+from scaler.model.etcd_list import EtcdList
 from scaler.model.state import MASTER_ROLES
-from scaler.model.status import BackendSnapshot, BalancerSnapshot, CertificateSnapshot, Status, Unknown
+from scaler.model.status import (
+    BackendSnapshot,
+    BalancerSnapshot,
+    CertificateSnapshot,
+    EtcdListMismatch,
+    Status,
+    Unknown,
+)
 from scaler.pki import bundles
 from scaler.plan import membership
 from scaler.plan.membership import RowKind
@@ -34,7 +42,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
     from scaler.model.inventory import Cluster
-    from scaler.model.status import NodeSnapshot
+    from scaler.model.status import EtcdSnapshot, NodeSnapshot
     from scaler.plan.health import Problem
 
 # The search for clients of single masters finds only warnings, so it ends this long after the start.
@@ -140,6 +148,8 @@ def _combine(
         masters.append(seen.model_copy(update={"etcd_servers": servers}))
     if isinstance(api.network, ScalerError):
         unknown.append(_unknown(f"how the network ({settings.cni}) is set up", api.network))
+    elif isinstance(api.etcd_list, ScalerError):
+        unknown.append(_unknown(f"which etcd members the network ({settings.cni}) uses", api.etcd_list))
     listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
     there = {node.name for node in nodes or ()}
     table = _membership(cluster, snapshots, balancers, nodes)
@@ -166,6 +176,7 @@ def _combine(
         certificates=certificates,
         differences=tuple(table.differences()),
         repairs=_repairs(cluster, table),
+        cni_etcd_list=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
         missing_nodes=tuple(sorted(listed - there)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(there - listed - {host.name for host in cluster.masters})),
         runs=history.summaries(cluster.name),
@@ -257,6 +268,20 @@ def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], l
     elif admin:
         found.append(("this machine", str(settings.admin_kubeconfig), admin))
     return found, unknown
+
+
+def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> EtcdListMismatch | None:
+    """Return how the pod network's list differs from the voting members; None if it does not."""
+    listed = {host.name: client_url(host) for host in cluster.etcd}
+    urls = {listed.get(member.name, member.url) for member in etcd.voting_members}
+    if not (difference := found.difference(urls)):
+        return None
+    command, host = ("add-master", cluster.masters[0]) if cluster.own_etcd else ("add-etcd", cluster.etcd[0])
+    down = {listed.get(member.name, member.url) for member in etcd.voting_members if not member.healthy}
+    # The command refuses an etcd that is unhealthy, or that differs from the inventory.
+    refused = command in cluster.settings.refused_commands or down or urls != set(listed.values())
+    advice = found.manual_update(urls) if found.obstacle or refused else f"repair it: scaler {command} {host.name}"
+    return EtcdListMismatch(message=difference, next=advice, works=found.reaches(urls - down))
 
 
 def _repairs(cluster: Cluster, table: membership.MembershipTable) -> dict[str, tuple[str, ...]]:

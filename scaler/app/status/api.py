@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.gateways.kube import Kube
+    from scaler.model.etcd_list import EtcdList
     from scaler.model.inventory import Host
     from scaler.model.state import Node
 
@@ -41,6 +42,7 @@ class ApiSnapshot:
     nodes: tuple[NodeSnapshot, ...] | ScalerError | None = None
     system: list[dict[str, Any]] | ScalerError | None = None
     network: str | ScalerError | None = None
+    etcd_list: EtcdList | ScalerError | None = None
 
 
 def inspect(session: Session, seen: ApiSnapshot) -> None:
@@ -61,19 +63,19 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
         seen.nodes = seen.system = seen.unauthorized or UnreachableError(why)
         return
     seen.answered_by, seen.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
+    driver, cni_clients = cni.driver_for(cluster.settings.cni), CniClients(cluster, kube, session.ssh, session.etcd)
     reads: dict[str, Callable[[], Any]] = {
         "requests": lambda: csrs(kube),
         "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
         "journals": lambda: download(kube, session.clock, cluster.name),
-        "network": lambda: (
-            cni.driver_for(cluster.settings.cni).read(CniClients(cluster, kube, session.ssh, session.etcd)).way
-        ),
+        "network": lambda: driver.read(cni_clients).way,
+        "etcd list": lambda: driver.etcd_list(cni_clients),
     }
     with Threads(1, leaves=True) as pool:
         # Thousands of Nodes may take all the time that status has, as long as each page arrives in time.
         listing = pool.submit(catch_error, lambda: nodes(kube))
         read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
-        seen.system, seen.network = read["system"], read["network"]
+        seen.system, seen.network, seen.etcd_list = read["system"], read["network"], read["etcd list"]
         found, requests, hosts = listing.result(), read["requests"], cluster.hosts()
     if isinstance(found, ScalerError):
         seen.nodes = found

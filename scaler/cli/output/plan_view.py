@@ -78,6 +78,7 @@ PHASES = {
         "nodes_opened": "uncordon",
     },
     "Reconfigure": {
+        "etcd_clients_updated": "update the CNI's list of etcd members",
         "etcd_lists_rolled": "update --etcd-servers",
         "endpoint_moved": "move scaler's API endpoint",
         "vip_moved": "",
@@ -449,6 +450,10 @@ def _node_changes(
             kept = ", except in lines written by hand" if step == "entries_removed" else ""
             yield plan.entries.names_on, f"{verb} {nodes} {where} /etc/hosts{kept}"
             yield plan.entries.routes_on, f"{verb} the route to the pods of {nodes}, also in {plan.entries.file}"
+    if "etcd_clients_updated" in hosts_of:
+        hosts = (*(cluster.masters if cluster.settings.masters_are_nodes else ()), *cluster.workers)
+        running = list(dict.fromkeys(host.name for host in plan.reachable(hosts)))
+        yield running, f"restart the pods of {cluster.settings.cni} with the new list of etcd members"
     resets = dict[str, list[str]]()
     for name in hosts_of.get("hosts_wiped", ()):
         resets.setdefault(_reset(plan, name, cluster), []).append(name)

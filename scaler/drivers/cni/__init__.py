@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
@@ -12,6 +12,7 @@ from scaler.gateways.etcd import Etcd
 from scaler.gateways.kube import Kube
 from scaler.gateways.kube.resources import Resource
 from scaler.gateways.ssh import Ssh
+from scaler.model.etcd_list import EtcdList
 from scaler.model.facts import HostFacts
 from scaler.model.inventory import Cluster, Host, Settings
 from scaler.model.network import Network
@@ -23,12 +24,13 @@ PLUGINS = ("bridge", "host-local", "loopback", "portmap")
 
 @dataclass(frozen=True)
 class CniClients:
-    """What a driver may use for one cluster."""
+    """What a driver may use for one cluster; ``other_members`` of etcd are joining, or permanently lost."""
 
     cluster: Cluster
     kube: Kube
     ssh: Ssh
     etcd: Etcd
+    other_members: Sequence[Host] = ()
 
 
 class Lacking(NamedTuple):
@@ -89,6 +91,12 @@ class Cni(Protocol):
     def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Delete what the network keeps for removed nodes; return what the operator has to delete or check, by node."""
 
+    def etcd_list(self, clients: CniClients) -> EtcdList | None:
+        """Return the network's list of etcd members; None unless the network is a client of the cluster's etcd."""
+
+    def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
+        """Set the list to ``urls``, and record on its ConfigMap that the pods need a restart."""
+
 
 class Plain:
     """The defaults of a driver, for a network that has nothing to do."""
@@ -141,6 +149,14 @@ class Plain:
         """Delete nothing: the network keeps nothing for a node."""
         del clients, hosts
         return {}
+
+    def etcd_list(self, clients: CniClients) -> EtcdList | None:
+        """Return None: the network is no client of etcd."""
+        del clients
+        return None
+
+    def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
+        """Do nothing: the network has no list."""
 
 
 def driver_for(name: str) -> Cni:

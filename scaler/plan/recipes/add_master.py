@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 class MasterBuild(NamedTuple):
     """What depends on the installer in a plan that adds masters or members of etcd; by default, for the templates.
 
-    A master's node joins before its control plane starts (``early_node``), afterwards (``late_node``), or never.
+    A master's node joins before its etcd member (``early_node``), after its control plane (``late_node``), or never.
     ``leftovers`` are paths that a new host must not have yet. The plan records the two sources and the ``entries``.
     """
 
@@ -56,19 +56,22 @@ def _runbook(
 ) -> tuple[StepSpec, ...]:
     """Return the steps for ``hosts``; those that are not ``new`` already vote in etcd or are load balancer backends."""
 
-    def join(node: NodeBuild | None) -> tuple[StepSpec, ...]:
-        steps = add_node.node_steps(node, network=network) if node else ()
+    def join(*steps: str) -> tuple[StepSpec, ...]:
         return tuple(spec for step in steps for spec in together(hosts if step == "join_verified" else no_nodes, step))
 
+    early, late = (add_node.node_steps(n, network=network) if n else () for n in (build.early_node, build.late_node))
     return (
-        *together(new, "etcd_steady", *only_if(own_etcd, "etcd_snapshot")),
+        *together(new, "etcd_steady", *only_if(own_etcd and not early, "etcd_snapshot")),
         *together(new, "master_staged", "balancers_rehearsed", "apiserver_rehearsed"),
+        # The node stays cordoned until its member votes, so that the host can still be rolled back.
+        *join(*early[:-1]),
+        *together(new, *only_if(early and own_etcd, "etcd_steady", "etcd_snapshot")),
         # Nothing is rolled back on a host after its promotion.
         *member_by_member(new if own_etcd else (), *JOIN_ETCD),
         *together(hosts, *build.before_start),
-        *join(build.early_node),
+        *join(*early[-1:]),
         *together(hosts, "control_plane_started", "balancers_updated"),
-        *join(build.late_node),
+        *join(*late),
         # The other API servers restart last: a controller manager that lost its own allocates nothing for 30 s.
         *together(hosts, "etcd_lists_rolled", "sets_equal", "inventory_written"),
     )

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal
 from scaler import assets
 from scaler.drivers.cni import Cni, CniClients, Lacking, NetworkViolation, Plain, daemonset
 from scaler.drivers.cni import reflectors as cni_reflectors
-from scaler.drivers.cni.calico import objects, peering, release, site
+from scaler.drivers.cni.calico import endpoints, objects, peering, release, site
 from scaler.drivers.cni.calico.objects import ApiDatastore, Calico, EtcdDatastore
 from scaler.drivers.cni.calico.selector import matches
 from scaler.errors import PreflightError
@@ -20,9 +20,10 @@ from scaler.model.network import IPV4_HEADER, VXLAN_HEADERS, WIREGUARD_HEADERS, 
 from scaler.model.pods import VERIFICATION
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from scaler.drivers.cni.calico.objects import Datastore, Felix, IpPool
+    from scaler.model.etcd_list import EtcdList
     from scaler.model.facts import HostFacts
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import Node
@@ -56,6 +57,9 @@ class CalicoDriver(Plain):
             pools = objects.pools(store) if backend != "none" else ()
             bgp, peers = objects.bgp(store), objects.peers(store)
             members = store.members()
+            if names := _node_names(store):
+                members = tuple(each.model_copy(update={"name": names.get(each.name, each.name)}) for each in members)
+                peers = tuple(each.model_copy(update={"node": names.get(each.node, each.node)}) for each in peers)
         except KubeError as e:
             raise PreflightError(
                 f"Calico's objects cannot be read: {e.message}", hint="is its datastore the API? nothing was changed"
@@ -72,7 +76,6 @@ class CalicoDriver(Plain):
             tunnelled=_tunnelled(pools, found.environment),
             routed=any(pool.vxlan == "Never" for pool in pools),
             labels=_labels(clients.cluster),
-            endpoints=tuple(sorted(_own_endpoints(clients, found.environment))) if datastore == "etcd" else (),
             tunnels=_tunnels(pools),
             subnets={member.name: member.address for member in members if member.address},
             cidrs=tuple(pool.cidr for pool in pools),
@@ -136,13 +139,7 @@ class CalicoDriver(Plain):
             )
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
-        """Refuse to remove the last reflectors, or the last etcd member in Calico's settings, if other nodes stay."""
-        leaving = {node.internal_ip for node in nodes if node.name in names}
-        if isinstance(network, Calico) and network.endpoints and leaving >= set(network.endpoints):
-            return (
-                f"Calico's ETCD_ENDPOINTS name no other running etcd member than {', '.join(network.endpoints)}: "
-                "no pod would get an address any more; write the members that stay into calico-config first"
-            )
+        """Refuse to remove the last reflectors if other nodes stay."""
         return cni_reflectors.last_reflectors_error(network.reflectors or (), names, nodes)
 
     def join(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
@@ -182,22 +179,41 @@ class CalicoDriver(Plain):
         if isinstance(store, ApiDatastore):
             release.delete_peers(clients.kube, hosts)
             return release.release_addresses(clients.kube, names)
-        left = {member.name for member in store.members()} & set(names) if store else set(names)
-        return {name: f"Calico's etcd may still have its node: calicoctl delete node {name}" for name in left}
+        known = _node_names(store) if store else {name: name for name in names}
+        return {
+            name: f"Calico's etcd may still have its node: calicoctl delete node {own}"
+            for own, name in known.items()
+            if name in names
+        }
+
+    def etcd_list(self, clients: CniClients) -> EtcdList | None:
+        """Return calico-node's list of members, if its datastore is the cluster's etcd."""
+        try:
+            found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
+        except PreflightError:
+            return None
+        return endpoints.read(clients, found) if isinstance(_store(clients, found.environment), EtcdDatastore) else None
+
+    def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
+        """Write ``urls`` into calico-config."""
+        endpoints.write(clients.kube, found, urls)
 
 
 def _store(clients: CniClients, environment: Mapping[str, str]) -> Datastore | None:
     """Return the datastore of Calico's objects; None if that is an etcd which is not the cluster's."""
     if environment.get("DATASTORE_TYPE", "") == "kubernetes":
         return ApiDatastore(clients.kube)
-    return EtcdDatastore(clients.etcd) if _own_endpoints(clients, environment) else None
+    own = endpoints.has_member(clients, environment.get(endpoints.VARIABLE, ""))
+    return EtcdDatastore(clients.etcd) if own else None
 
 
-def _own_endpoints(clients: CniClients, environment: Mapping[str, str]) -> set[str]:
-    """Return the addresses of the cluster's etcd members in Calico's endpoints, which may also have removed members."""
-    endpoints = environment.get("ETCD_ENDPOINTS", "")
-    configured = {part.partition("://")[2].rpartition(":")[0].strip("[]") for part in endpoints.split(",") if part}
-    return configured & {host.address for host in clients.cluster.etcd}
+def _node_names(store: Datastore) -> dict[str, str]:
+    """Return the name of each Node by its name in Calico's etcd, which is the hostname by default."""
+    names = {}
+    for node in store.of("nodes") if isinstance(store, EtcdDatastore) else ():
+        references = {each["orchestrator"]: each.get("nodeName") for each in objects.spec_of(node).get("orchRefs", ())}
+        names[node["metadata"]["name"]] = references.get("k8s") or node["metadata"]["name"]
+    return names
 
 
 def _labels(cluster: Cluster) -> dict[str, dict[str, str]]:

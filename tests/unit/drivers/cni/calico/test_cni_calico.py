@@ -208,16 +208,6 @@ def test_vxlan_needs_no_bgp_peer() -> None:
     assert [*DRIVER.violations(network, N1, facts(), ())] == []
 
 
-def test_the_last_member_of_etcd_that_calico_knows_stays() -> None:
-    etcd = FakeEtcd.of("m1")
-    gone = f"https://192.0.2.99:2379,{ETCD}"
-    network = read(manifests.daemonset(ETCD_ENDPOINTS=gone), manifests.config(), etcd=etcd)
-    assert (network.datastore, network.endpoints) == ("etcd", ("192.0.2.11",))
-    there = [node_state("m1", "192.0.2.11"), node_state("w1", "192.0.2.21")]
-    assert DRIVER.may_leave(network, ["m1"], there) == naming("ETCD_ENDPOINTS")
-    assert DRIVER.may_leave(network, ["w1"], there) == ""
-
-
 def violations(*objects: JsonObject, reflector: bool = False, **more: Any) -> list[str]:
     joining = Host(
         name="n1", connection=Connection(address="192.0.2.31"), variables={"cni_reflector": True} if reflector else {}

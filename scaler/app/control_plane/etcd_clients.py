@@ -1,0 +1,27 @@
+"""Plan the update of the pod network's list of etcd members."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app import networks
+from scaler.drivers import cni
+from scaler.plan.recipes import etcd_clients
+from scaler.steps.base import without
+from scaler.steps.etcd.health import client_url
+
+if TYPE_CHECKING:
+    from scaler.app.session import Session
+    from scaler.plan.plan import Plan
+
+
+def add_to_plan(session: Session, plan: Plan) -> Plan:
+    """Return ``plan`` with the update, if it changes or repairs the members of an etcd that the network uses."""
+    cluster, group = session.cluster, plan.leaves or plan.makes
+    if plan.without_api or (group and plan.empty) or (group == "masters" and not cluster.own_etcd):
+        return plan
+    found = cni.driver_for(cluster.settings.cni).etcd_list(networks.clients(session, plan.joining))
+    if found is None:
+        return plan
+    staying = without(cluster.etcd, {host.name for host in plan.leaving})
+    return etcd_clients.add_to(plan, found, [*map(client_url, staying)], [*map(client_url, plan.joining)])

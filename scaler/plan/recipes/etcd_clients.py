@@ -1,0 +1,66 @@
+"""Add the update of the pod network's list of etcd members to a plan that changes or repairs the members."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import GuardError
+from scaler.plan.plan import StepSpec
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.etcd_list import EtcdList
+    from scaler.plan.plan import Plan
+
+STEP = "etcd_clients_updated"
+_MANY_BATCHES = 30
+
+
+def add_to(plan: Plan, found: EtcdList, staying: Sequence[str], joining: Sequence[str]) -> Plan:
+    """Return ``plan`` with the step, if the list differs from the client URLs ``staying`` and ``joining``.
+
+    Raises GuardError if scaler cannot update the list, and the list has no member that stays.
+    """
+    urls = sorted({*staying, *joining})
+    if not (difference := found.difference(urls)):
+        return plan
+    if found.obstacle:
+        manual = f"scaler does not update the list, since {found.obstacle}"
+        # The removal of a permanently lost member breaks nothing that still works.
+        if not found.reaches(urls) and not plan.dead:
+            raise GuardError(
+                f"{found.title} has no member that stays, so no new pod would get an address; {manual}",
+                hint=f"nothing was changed; first {found.manual_update(staying or [*found.copies[0], *joining])}",
+            )
+        warning = f"{difference}; {manual}; after this run, {found.manual_update(urls)}"
+        return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
+    warnings = [
+        (
+            f"{difference}: this run updates ConfigMap {found.config_map}, and restarts the {found.pods} pods of "
+            f"{found.daemonset}, {found.max_unavailable} at a time"
+        )
+    ]
+    if found.pods > _MANY_BATCHES * found.max_unavailable:
+        warnings.append(
+            "for a faster restart, raise maxUnavailable first: "
+            f"scaler kubectl -- -n {found.namespace} edit daemonset {found.daemonset}"
+        )
+    steps = _steps(plan, works=found.reaches(staying) and not found.restart_until)
+    untouched = f"apart from the CNI's list and pods, {plan.untouched}"
+    return plan.model_copy(update={"steps": steps, "untouched": untouched, "warnings": (*plan.warnings, *warnings)})
+
+
+def _steps(plan: Plan, *, works: bool) -> tuple[StepSpec, ...]:
+    """Return the steps with one update; with two, unless the network ``works`` without the lost member."""
+    steps, last = list(plan.steps), {spec.step: at for at, spec in enumerate(plan.steps)}
+    if not plan.makes and not plan.leaves:
+        return (*steps, StepSpec(step=STEP, hosts=plan.present))
+    if plan.joining or not plan.dead:
+        # All new members vote by then, and no running member has left.
+        at = last["etcd_lists_rolled"]
+        steps.insert(at, StepSpec(step=STEP, hosts=steps[at].hosts))
+    if plan.dead and not (plan.joining and works):
+        # etcd's quorum does not wait for the restarts.
+        steps.insert(last["member_removed"] + 1, StepSpec(step=STEP, hosts=plan.dead))
+    return tuple(steps)
