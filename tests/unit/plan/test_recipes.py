@@ -126,23 +126,30 @@ def add_one_master(build: add_master.MasterBuild, *nodes: Node) -> Plan:
 
 
 COPY = add_master.MasterBuild(early_node=add_node.NodeBuild(workers.STEPS), late_node=None)
-JOIN = ("kubelet_joined", "join_verified", "nodes_opened")
+COPIED = ("nodes_registered", "certificates_issued", "entries_added", "model_installed", "kubelet_joined")
+STAGED = ("etcd_steady", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
+TESTED = ("join_verified", "etcd_steady", "etcd_snapshot", *MEMBER)
+JOIN = ("nodes_registered", "credentials_issued", "worker_installed", "kubelet_joined", "join_verified", "nodes_opened")
 
 
 @pytest.mark.parametrize(
     ("build", "nodes", "expected"),
     [
-        (add_master.TEMPLATES, (), (*SERVICE, "nodes_registered", "credentials_issued", "worker_installed", *JOIN)),
-        (COPY, (), ("nodes_registered", "certificates_issued", "entries_added", "model_installed", *JOIN, *SERVICE)),
-        (COPY, (node("n1", N1.address),), ("join_verified", *SERVICE)),
-        (add_master.MasterBuild(before_start=("entries_added",), late_node=None), (), ("entries_added", *SERVICE)),
+        (add_master.TEMPLATES, (), (*REHEARSAL, *MEMBER, *SERVICE, *JOIN)),
+        (COPY, (), (*STAGED, *COPIED, *TESTED, "nodes_opened", *SERVICE)),
+        (COPY, (node("n1", N1.address),), (*STAGED, *TESTED, *SERVICE)),
+        (
+            add_master.MasterBuild(before_start=("entries_added",), late_node=None),
+            (),
+            (*REHEARSAL, *MEMBER, "entries_added", *SERVICE),
+        ),
     ],
     ids=["templates", "reference", "reference, a node already", "reference that is no node"],
 )
 def test_the_installer_decides_how_and_when_a_masters_node_joins(
     build: add_master.MasterBuild, nodes: tuple[Node, ...], expected: tuple[str, ...]
 ) -> None:
-    assert [spec.step for spec in add_one_master(build, *nodes).steps] == [*REHEARSAL, *MEMBER, *expected, *END]
+    assert [spec.step for spec in add_one_master(build, *nodes).steps] == [*expected, *END]
 
 
 def test_init_makes_one_master_with_its_own_etcd() -> None:
