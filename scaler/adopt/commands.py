@@ -2,95 +2,156 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from cryptography import x509
 
 from scaler.adopt.installer import recognise
 from scaler.adopt.kubeconfigs import server_name
+from scaler.adopt.variables import API_PORT, api_server_port, node_local_server
 from scaler.model.base import Value
+from scaler.model.endpoints import is_loopback
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
     from scaler.adopt.model import ClusterReading, HostReading
     from scaler.model.worker_model import WorkerModel
 
-_CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
+CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
+USE_INSTALLER = "change masters and etcd members with the cluster's own installer"
+
+
+class Obstacle(Value):
+    """Why a command would fail, and the operator's next step."""
+
+    message: str
+    next: str = ""
+
+    def __str__(self) -> str:
+        """Return both in one line."""
+        return "; ".join(filter(None, [*self.message.splitlines(), self.next]))
 
 
 class Command(Value):
-    """A command: whether it works on the cluster, and why not, or what to know about it."""
+    """A command on this cluster. One that ``works`` and has ``obstacles`` works after their next steps."""
 
     name: str
     works: bool = True
-    why: str = ""
+    note: str = ""
+    obstacles: tuple[Obstacle, ...] = ()
+
+    @property
+    def why(self) -> str:
+        """The obstacles as text, or else the note."""
+        return "; ".join(map(str, self.obstacles)) or self.note
+
+    def with_obstacle(self, obstacle: Obstacle, *, refuses: bool) -> Command:
+        """Return the command with one more obstacle."""
+        return self.model_copy(update={"works": self.works and not refuses, "obstacles": (*self.obstacles, obstacle)})
 
 
 def judge(
-    snapshot: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: str = ""
+    snapshot: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: Obstacle | None = None
 ) -> tuple[Command, ...]:
-    """Return what each command can do on the cluster; ``etcd``: its members can be queried.
+    """Return the commands with the obstacles that only ``adopt`` finds, for ``refused_commands``.
 
-    ``front`` is why its load balancers cannot be changed.
+    With ``etcd``, its members can be queried. ``front`` is why the load balancers cannot be changed.
     """
     unknown = "" if etcd else "etcd's certificates were not found, so its state is unknown"
-    refusal = _join_refusal(snapshot, own_files=model is None)
-    join = refusal or _describe_new_nodes(model)
-    masters = _control_plane_refusal(snapshot) or unknown or front
+    no_tls = [Obstacle(message=unknown, next="run etcd with TLS, and set etcd_client")] if unknown else []
+    join = [*_join_obstacles(snapshot), *(_api_obstacles(snapshot, model) if model else _template_obstacles(snapshot))]
+    like = (
+        f"are like {model.reference}"
+        if model
+        else "get scaler's own units and settings, not those of the existing nodes"
+    )
+    masters = list(_control_plane_obstacles(snapshot, [*no_tls, *filter(None, [front])]))
     return (
-        Command(name="status", why=unknown),
+        Command(name="status", note=unknown),
         Command(name="lint"),
         Command(name="verify"),
         Command(name="kubectl"),
-        Command(name="snapshot", works=etcd, why=unknown),
+        _command("snapshot", no_tls),
         Command(name="remove-node"),
-        Command(name="add-node", works=not refusal, why=join),
-        *(Command(name=name, works=not masters, why=masters) for name in _CONTROL_PLANE),
+        _command("add-node", join, f"new nodes {like}"),
+        *(_command(name, masters) for name in CONTROL_PLANE),
     )
 
 
-def _control_plane_refusal(snapshot: ClusterReading) -> str:
-    installer = recognise(snapshot)
+def _command(name: str, obstacles: list[Obstacle], note: str = "") -> Command:
+    return Command(name=name, works=not obstacles, note=note, obstacles=tuple(obstacles))
+
+
+def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[Obstacle]) -> Iterator[Obstacle]:
+    installer, first = recognise(snapshot), snapshot.masters[0]
     if installer and installer.control_plane:
-        return installer.control_plane
-    if any("kube-apiserver" in master.facts.contained for master in snapshot.masters):
-        return "the control plane runs in containers, not as systemd services"
-    return _join_refusal(snapshot, own_files=False)
+        yield Obstacle(message=installer.control_plane)
+    elif any("kube-apiserver" in master.facts.contained for master in snapshot.masters):
+        yield Obstacle(message="the control plane runs in containers, not as systemd services", next=USE_INSTALLER)
+    else:
+        if (port := api_server_port(first)) != API_PORT:
+            message = f"the API server on {first.name} listens on port {port}, not {API_PORT}"
+            yield Obstacle(message=message, next=USE_INSTALLER)
+        yield from (*_join_obstacles(snapshot), *others)
 
 
-def _describe_new_nodes(model: WorkerModel | None) -> str:
-    if model is None:
-        return "new nodes get scaler's own units and settings, not those of the existing nodes"
-    secret = ", ".join(path for path, file in model.files.items() if file.secret)
-    first = ["decided about the differences"] * bool(model.undecided)
-    first += [f"provided {secret} (--with-secrets copies them)"] * bool(secret)
-    return f"new nodes are like {model.reference}" + (f", once you have {' and '.join(first)}" if first else "")
+def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[Obstacle]:
+    """Yield an obstacle if each node provides the API's address itself, and a node with the ``model`` would not."""
+    host = next(each for each in snapshot.workers if each.name == model.reference)
+    if not (server := node_local_server(snapshot, host)):
+        return
+    address, port = server
+    by_unit = any(each.port == port and f"{each.unit}.service" in model.units for each in host.facts.listeners)
+    # A static pod may have the port only in its image.
+    pattern = rf"\b{port}\b|kind\W+Pod\b" if is_loopback(address) else rf"\b{re.escape(address)}\b"
+    if not by_unit and not any(re.search(pattern, text) for text in model.texts.values()):
+        yield Obstacle(
+            message=f"{host.name} provides the API at {address}:{port} itself, but the worker model does not",
+            next="add the unit or the static pod that does it to the worker model",
+        )
 
 
-def _join_refusal(snapshot: ClusterReading, *, own_files: bool) -> str:
-    """Return why a new node with scaler's ``own_files``, or the model's, would not be Ready; empty if it can be."""
+def _template_obstacles(snapshot: ClusterReading) -> Iterator[Obstacle]:
+    """Yield why a new node with scaler's own files would not be Ready."""
     if snapshot.api.kubeadm:
-        return ""
+        return
+    remedy = "adopt the cluster again when it has a Ready worker, whose files new nodes then get"
     for master in snapshot.masters:
-        if why := _refusal_of_master(master, own_files=own_files):
-            return why
-    if own_files and not snapshot.api.daemonsets:
-        return "the cluster has no DaemonSet that sets up the pod network on a new node"
-    return ""
+        server = master.running("kube-apiserver")
+        tokens = server.flag("enable-bootstrap-token-auth") if server else None
+        if server and (tokens is None or tokens.value.lower() == "false"):
+            message = f"the API server on {master.name} accepts no bootstrap tokens (--enable-bootstrap-token-auth)"
+            yield Obstacle(message=message, next=f"set that flag on each master, or {remedy}")
+            break
+    if not snapshot.api.daemonsets:
+        yield Obstacle(message="the cluster has no DaemonSet that sets up the pod network on a new node", next=remedy)
 
 
-def _refusal_of_master(master: HostReading, *, own_files: bool) -> str:
-    server, manager = master.running("kube-apiserver"), master.running("kube-controller-manager")
-    tokens = server.flag("enable-bootstrap-token-auth") if server else None
-    if own_files and server and (tokens is None or tokens.value.lower() == "false"):
-        return f"the API server on {master.name} accepts no bootstrap tokens (--enable-bootstrap-token-auth)"
+def _join_obstacles(snapshot: ClusterReading) -> list[Obstacle]:
+    """Return why no new node can join, for the first master that has an obstacle."""
+    found = (list(_master_obstacles(master)) for master in snapshot.masters if not snapshot.api.kubeadm)
+    return next(filter(None, found), [])
+
+
+def _master_obstacles(master: HostReading) -> Iterator[Obstacle]:
     if name := server_name(master):
-        return f"the certificate of the API server on {master.name} is for {name}, not for its address"
+        yield Obstacle(
+            message=f"the certificate of the API server on {master.name} is for {name}, not for its address",
+            next=f"issue that certificate again with {master.address}, and restart kube-apiserver",
+        )
+    manager = master.running("kube-controller-manager")
     signer = manager.flag("cluster-signing-cert-file") if manager else None
+    remedy = (
+        "on each master, set --cluster-signing-cert-file and --cluster-signing-key-file to the cluster's CA, and "
+        "restart kube-controller-manager"
+    )
     if manager and signer is None:
-        return f"kube-controller-manager on {master.name} signs no certificates (--cluster-signing-cert-file)"
+        yield Obstacle(message=f"kube-controller-manager on {master.name} signs no certificates", next=remedy)
     if signer and not _is_ca(master.facts.certificates.get(signer.value, ())):
-        return f"{signer.value} on {master.name}, which signs certificates, is not a CA's certificate"
-    return ""
+        message = f"{signer.value} on {master.name}, which signs certificates, is not a CA's certificate"
+        yield Obstacle(message=message, next=remedy)
 
 
 def _is_ca(pems: tuple[str, ...]) -> bool:

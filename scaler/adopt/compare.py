@@ -39,7 +39,7 @@ def differences(
     """Yield each difference between the inventory and the cluster as it is now."""
     settings = cluster.settings.model_dump(mode="json", exclude_none=True)
     roles = cluster.masters[0].variables
-    for each in variables:
+    for each in variables if cluster.settings.dual_stack else _without_ipv6(variables, settings):
         has = settings.get(each.name, roles.get(each.name))
         if isinstance(has, dict) and isinstance(each.value, dict):
             has = {key: value for key, value in has.items() if value or key in each.value}
@@ -62,6 +62,14 @@ def differences(
             yield InventoryDifference(
                 what=f"{command.name} in refused_commands", inventory=refused, cluster=now, source="scaler adopt"
             )
+
+
+def _without_ipv6(variables: Sequence[Variable], settings: Mapping[str, JsonValue]) -> Iterator[Variable]:
+    """Leave out what differs only because the inventory has just the IPv4 networks of a dual-stack cluster."""
+    for each in variables:
+        in_pair = each.name in {"pod_cidr", "service_cidr"} and settings[each.name] in str(each.value).split(",")
+        if not in_pair and each.name != "pod_cidr_node_mask_ipv6":
+            yield each
 
 
 def of_workers(cluster: Cluster, workers: Sequence[RunningWorker]) -> Iterator[InventoryDifference]:

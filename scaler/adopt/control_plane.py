@@ -5,8 +5,10 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.adopt.commands import USE_INSTALLER, Obstacle
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
+from scaler.adopt.variables import api_server_port, node_local_server
 from scaler.drivers.lb import in_place
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.local.files import write_atomically
@@ -14,7 +16,8 @@ from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.install.reference import master, master_credentials
 from scaler.install.reference.found import find
-from scaler.model.endpoints import is_loopback
+from scaler.model.endpoints import is_loopback, join_host_port
+from scaler.model.summaries import host_list
 from scaler.pki.alike import key_of
 
 if TYPE_CHECKING:
@@ -22,9 +25,11 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.adopt.hosts import Login
-    from scaler.adopt.model import ClusterReading
+    from scaler.adopt.model import ClusterReading, HostReading
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
+
+_EXTERNAL = "set loadbalancer: external and loadbalancer_command"
 
 
 class FoundBalancers(NamedTuple):
@@ -32,7 +37,7 @@ class FoundBalancers(NamedTuple):
 
     variables: tuple[Variable, ...]
     hosts: dict[str, str]
-    refusal: str = ""
+    refusal: Obstacle | None = None
 
 
 def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, named: Sequence[Host]) -> FoundBalancers:
@@ -49,32 +54,50 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, nam
                 f"--loadbalancer {host.address}: {results[host.name] or 'no load balancer there names a master'}"
             )
     source = next((f"{path} on {name}" for name, path in files.items()), "no load balancer was found")
-    servers = {h.name: endpoint_of(unit.api.server) for h in snapshot.hosts if (unit := h.unit("kubelet")) and unit.api}
+    nodes = [host for host in snapshot.hosts if (unit := host.unit("kubelet")) and unit.api]
     local = [
-        port
-        for name, (server, port) in servers.items()
-        if is_loopback(server) and (name in files or name not in masters)
+        server
+        for host in nodes
+        if (server := node_local_server(snapshot, host)) and (host.name in files or host.name not in masters)
     ]
+    direct = files.keys().isdisjoint(masters) and all(map(_uses_own_server, snapshot.masters))
+    without = [host.name for host in nodes if host.name not in files and not (direct and host.name in masters)]
     variables = [
         Variable(name="masters_from_reference", value=True, source="another installer set up the control plane"),
         Variable(
             name="loadbalancer",
-            value="existing-local" if local and files.keys() >= servers.keys() else "existing",
+            value="existing-local" if local and not without else "existing",
             source=source,
         ),
     ]
     balancers = {host.name: host.address for host in (named if local else map(hosts.__getitem__, files))}
-    address, refusal = endpoint.rpartition(":")[0], ""
+    address, refusal = endpoint.rpartition(":")[0], None
     if local:
-        variables.append(Variable(name="local_api_port", value=local[0], source="the kubelets' kubeconfig"))
-        if without := ", ".join(sorted(servers.keys() - files.keys())):
-            refusal = f"the nodes use local load balancers, but no HAProxy or nginx runs as a service on {without}"
+        variables.append(Variable(name="local_api_port", value=local[0][1], source="the kubelets' kubeconfig"))
+        if without:
+            refusal = Obstacle(
+                message=f"the nodes use local load balancers at {join_host_port(*local[0])}, but no HAProxy or nginx "
+                f"with the masters runs as a service on {host_list(without)}",
+                next=f"{USE_INSTALLER}, or {_EXTERNAL}",
+            )
+        elif direct:
+            variables.append(Variable(name="local_balancer_on_masters", value=False, source="the masters' kubeconfigs"))
     elif address not in {alias for name in (*masters, *balancers) for alias in hosts[name].aliases}:
         if holder := next((name for name in balancers if address in interfaces(ssh, hosts[name])), ""):
             variables.append(Variable(name="vip", value=address, source=f"a second address of {holder}"))
         elif not named:
-            refusal = f"the load balancers at {endpoint} are unknown: name each one with adopt --loadbalancer"
+            refusal = Obstacle(
+                message=f"the load balancers at {endpoint} are unknown",
+                next=f"adopt the cluster again with --loadbalancer ADDRESS for each HAProxy or nginx, or {_EXTERNAL}",
+            )
     return FoundBalancers(tuple(variables), balancers, refusal)
+
+
+def _uses_own_server(host: HostReading) -> bool:
+    """Return whether the kubelet of a master uses the API server on the same host."""
+    unit = host.unit("kubelet")
+    server, port = endpoint_of(unit.api.server) if unit and unit.api else ("", 0)
+    return port == api_server_port(host) and (server == host.address or is_loopback(server))
 
 
 def fetch_keys(ssh: Ssh, cluster: Cluster) -> Iterator[str]:

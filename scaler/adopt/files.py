@@ -96,7 +96,7 @@ def hosts_file(groups: Mapping[str, Mapping[str, str]], snapshot: ClusterReading
 
 def manifest(snapshot: ClusterReading, versions: Mapping[str, str], architecture: str, kubectl: str) -> str:
     """Return ``binaries.sha256``: the digests of the cluster's binaries, and of this machine's ``kubectl``."""
-    digests = {("kubectl", architecture): (kubectl, "the store")}
+    digests = {("kubectl", architecture): (kubectl, "the store")} if kubectl else {}
     for host in snapshot.hosts:
         for name, binary in host.facts.binaries.items():
             digests.setdefault((name, host.arch), (binary.sha256, f"{binary.path} on {host.name}"))

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.adopt import commands, control_plane, files, hosts, installer, kubeconfigs, variables, workers
+from scaler.adopt import checks, commands, control_plane, files, hosts, installer, kubeconfigs, variables, workers
 from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import ClusterReading, Variable
 from scaler.adopt.workers import Workers
 from scaler.app.inventories import directory_of
 from scaler.app.inventory.existing import ApiReading, read_api
+from scaler.app.session import opened
 from scaler.drivers.installer.inventory import read as read_inventory
 from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import inventory
@@ -120,7 +121,9 @@ def adopt(
             # After an error the directories above are empty.
             with suppress(OSError):
                 parent.rmdir()
-    return found._replace(directory=target)
+    progress("checking what the commands need")
+    with opened(_with_passwords(inventory.read(target), login)) as session:
+        return found._replace(directory=target, commands=checks.with_obstacles(session, found.commands, found.workers))
 
 
 def refresh(
@@ -182,6 +185,7 @@ def _read_cluster(
         progress(f"reading {address}")
         master = _read_first(ssh, first).model_copy(update={"address": reached})
         _must_be_a_master(master)
+        variables.must_have_ipv4(master)
         version = _version(master)
         kubectl = _fetch_kubectl(ssh, first, master, version, progress)
         kube = _connect(master, directory / "admin.kubeconfig", choices.administrator)
@@ -257,11 +261,15 @@ def _with_ssh_addresses(login: Login, given: Mapping[str, str], api: ApiReading,
     return login.with_targets({nodes.get(name, name): target for name, target in given.items()})
 
 
-def _fetch_keys(cluster: Cluster, login: Login, choices: Choices, progress: Callable[[str], None]) -> None:
-    cluster = cluster.with_hosts(
+def _with_passwords(cluster: Cluster, login: Login) -> Cluster:
+    return cluster.with_hosts(
         host.model_copy(update={"connection": host.connection.model_copy(update=login.passwords)})
         for host in cluster.hosts().values()
     )
+
+
+def _fetch_keys(cluster: Cluster, login: Login, choices: Choices, progress: Callable[[str], None]) -> None:
+    cluster = _with_passwords(cluster, login)
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
         for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
             progress(line)
@@ -325,18 +333,15 @@ def _own_architecture(master: HostReading) -> str:
 
 def _fetch_kubectl(
     ssh: ParamikoSsh, host: Host, master: HostReading, version: str, progress: Callable[[str], None]
-) -> Path:
-    """Return the cluster's kubectl on this machine; copy it from the master if the store does not have it."""
+) -> Path | None:
+    """Return the cluster's kubectl from the store, or copy it from the master; None if neither has it."""
     own = _own_architecture(master)
     path = cache_dir() / "store" / Binary("kubernetes", version, own, "kubectl").path
     if path.is_file():
         return path
     binary = master.facts.binaries.get("kubectl")
     if binary is None or own != master.arch:
-        raise PreflightError(
-            f"{master.facts.hostname} has no kubectl for {own} beside its components",
-            hint=f"put kubectl {version} to {path} on this machine, and run the same command again",
-        )
+        return None
     progress(f"copying kubectl {version} from {master.facts.hostname}")
     path.parent.mkdir(parents=True, exist_ok=True)
     ssh.fetch(host, binary.path, path)
@@ -373,9 +378,9 @@ def _connect(master: HostReading, target: Path, given: Administrator | None) -> 
 def _server(master: HostReading) -> str:
     """Return HOST:PORT of the master's API server: where the master was reached, unless it listens elsewhere."""
     server = master.running(APISERVER)
-    port, bound = (flag.value if server and (flag := server.flag(n)) else "" for n in ("secure-port", "bind-address"))
+    bound = flag.value if server and (flag := server.flag("bind-address")) else ""
     everywhere = not bound or ip_address(bound).is_unspecified or is_loopback(bound)
-    return join_host_port(master.address if everywhere else bound, port if port.isdigit() else variables.API_PORT)
+    return join_host_port(master.address if everywhere else bound, variables.api_server_port(master))
 
 
 def _read_hosts(
@@ -458,14 +463,15 @@ def _write_inventory(
     found: tuple[Variable, ...],
     supported: tuple[Command, ...],
     login: Login,
-    kubectl: Path,
+    kubectl: Path | None,
 ) -> None:
     values = {each.name: str(each.value) for each in found}
     known = {name: values.get(f"{name}_version", "") for name in ("kubernetes", "etcd", "containerd")}
     own = _own_architecture(snapshot.masters[0])
+    digest = sha256(kubectl) if kubectl else ""
     refused = {each.name: each.why for each in supported if not each.works}
     write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, refused, login).encode())
-    write_atomically(directory / "binaries.sha256", files.manifest(snapshot, known, own, sha256(kubectl)).encode())
+    write_atomically(directory / "binaries.sha256", files.manifest(snapshot, known, own, digest).encode())
     write_atomically(directory / "hosts.yml", files.hosts_file(groups, snapshot, login).encode())
 
 

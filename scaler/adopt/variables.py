@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from ipaddress import ip_address, ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
@@ -11,6 +11,8 @@ from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.errors import PreflightError
 from scaler.model.endpoints import is_loopback, join_host_port
+from scaler.model.inventory import NODE_MASKS
+from scaler.model.names import is_address
 from scaler.model.network import DAEMONSETS
 
 if TYPE_CHECKING:
@@ -18,9 +20,10 @@ if TYPE_CHECKING:
 
     from pydantic import JsonValue
 
-    from scaler.adopt.model import ClusterReading
+    from scaler.adopt.model import ClusterReading, HostReading
     from scaler.model.state import Node
 
+_Network = IPv4Network | IPv6Network
 API_PORT = 6443
 DNS_PORT = 53
 # The API server's own default.
@@ -37,6 +40,7 @@ def discover(name: str, snapshot: ClusterReading) -> tuple[Variable, ...]:
         Variable(name="cluster_name", value=name, source="--name"),
         *_versions(snapshot),
         endpoint(snapshot),
+        *_port(snapshot.masters[0]),
         *_networks(snapshot),
         *_dns(snapshot),
         *_network_driver(snapshot),
@@ -50,20 +54,56 @@ def discover(name: str, snapshot: ClusterReading) -> tuple[Variable, ...]:
 def endpoint(snapshot: ClusterReading) -> Variable:
     """Return HOST:PORT of the API for this machine and for new nodes."""
     first = snapshot.masters[0]
-    fallback = join_host_port(first.address, API_PORT)
+    fallback = join_host_port(first.address, api_server_port(first))
     for host in (*snapshot.workers, *snapshot.masters):
         unit = host.unit("kubelet")
         if unit is None or unit.api is None:
             continue
         server, port = endpoint_of(unit.api.server)
         source = f"{unit.api.path} on {host.name}"
-        if not is_loopback(server):
+        if not node_local_server(snapshot, host):
             return Variable(name="api_endpoint", value=join_host_port(server, port), source=source)
         behind = next((each for each in host.facts.listeners if each.port == port and is_loopback(each.address)), None)
         program = f" ({behind.unit or behind.program})" if behind else ""
         note = f"kubelets use {server}:{port}, a load balancer on each host{program}; this is {first.name}"
         return Variable(name="api_endpoint", value=fallback, source=source, note=note)
     return Variable(name="api_endpoint", value=fallback, source=f"address of {first.name}")
+
+
+def api_server_port(master: HostReading) -> int:
+    """Return the port of the API server on ``master``."""
+    server = master.running("kube-apiserver")
+    port = server.flag("secure-port") if server else None
+    return int(port.value) if port and port.value.isdigit() else API_PORT
+
+
+def node_local_server(snapshot: ClusterReading, host: HostReading) -> tuple[str, int] | None:
+    """Return address and port of the API for the kubelet of ``host``, if each node provides that address itself.
+
+    That is loopback, a link-local address, or an address in the Service network.
+    """
+    unit = host.unit("kubelet")
+    if unit is None or unit.api is None:
+        return None
+    server, port = endpoint_of(unit.api.server)
+    services = _parse_networks(_flag(snapshot, "kube-apiserver", "service-cluster-ip-range")[0])
+    # A Service network that contains the hosts shows nothing about an address.
+    local = [each for each in (*services, ip_network("169.254.0.0/16")) if ip_address(host.address) not in each]
+    virtual = is_address(server) and any(ip_address(server) in each for each in local)
+    return (server, port) if virtual or is_loopback(server) else None
+
+
+def _port(master: HostReading) -> Iterator[Variable]:
+    if (port := api_server_port(master)) != API_PORT:
+        source = f"--secure-port of the running kube-apiserver on {master.name}"
+        yield Variable(name="api_server_port", value=port, source=source)
+
+
+def _parse_networks(text: str) -> list[_Network]:
+    try:
+        return [ip_network(part.strip(), strict=False) for part in text.split(",")] if text else []
+    except ValueError as e:
+        raise PreflightError(f"a component runs with an invalid network: {e}", hint="nothing was written") from e
 
 
 def _versions(snapshot: ClusterReading) -> Iterator[Variable]:
@@ -81,49 +121,59 @@ def _versions(snapshot: ClusterReading) -> Iterator[Variable]:
     )
 
 
+def must_have_ipv4(master: HostReading) -> None:
+    """Raise PreflightError if the cluster is IPv6-only, or IPv6 is its primary family."""
+    server = master.running("kube-apiserver")
+    services = server.flag("service-cluster-ip-range") if server else None
+    if services and ":" in services.value.partition(",")[0]:
+        what = "has IPv6 as its primary family" if "." in services.value else "is IPv6-only"
+        raise PreflightError(
+            f"{master.facts.hostname}: the cluster {what} (--service-cluster-ip-range={services.value})",
+            hint="use its own installer: scaler needs IPv4, or dual-stack with IPv4 first; nothing was written",
+        )
+
+
 def _networks(snapshot: ClusterReading) -> Iterator[Variable]:
-    services, source = _flag(snapshot, "kube-apiserver", "service-cluster-ip-range")
+    text, source = _flag(snapshot, "kube-apiserver", "service-cluster-ip-range")
+    services = _parse_networks(text or DEFAULT_SERVICES)
+    source = source or "default of the API server, which has no --service-cluster-ip-range"
     address = next((s.address for s in snapshot.api.services if (s.namespace, s.name) == ("default", "kubernetes")), "")
-    note = ""
-    if not services:
-        services, source = DEFAULT_SERVICES, "default of the API server, which has no --service-cluster-ip-range"
-    chosen, note = _one_family(services, address)
-    if address and ip_address(address) not in ip_network(chosen):
-        note = f"but Service default/kubernetes has {address}"
-    pods, pods_from = _flag(snapshot, "kube-controller-manager", "cluster-cidr")
-    if not pods:
-        pods, pods_from = _flag(snapshot, "kube-proxy", "cluster-cidr", "clusterCIDR")
+    note = f"but Service default/kubernetes has {address}" if address and ip_address(address) not in services[0] else ""
+    pods, pods_from = _pod_networks(snapshot, services[0])
+    overlap = "it overlaps service_cidr" if any(a.overlaps(b) for a in pods for b in services) else ""
+    yield Variable(name="pod_cidr", value=",".join(map(str, pods)), source=pods_from, note=overlap)
+    for name, network in zip(NODE_MASKS, sorted(pods, key=lambda each: each.version), strict=False):
+        yield _mask(snapshot, name, network)
+    yield Variable(name="service_cidr", value=",".join(map(str, services)), source=source, note=note)
+
+
+def _pod_networks(snapshot: ClusterReading, services: _Network) -> tuple[list[_Network], str]:
+    """Return the networks of pods, and where they were read."""
+    text, source = _flag(snapshot, "kube-controller-manager", "cluster-cidr")
+    of_proxy, proxy_source = _flag(snapshot, "kube-proxy", "cluster-cidr", "clusterCIDR")
+    pods = _parse_networks(text or of_proxy)
     if not pods:
         raise PreflightError(
             "the pod network is unknown: neither kube-controller-manager nor kube-proxy has --cluster-cidr",
             hint="nothing was written",
         )
-    pod_network, pod_note = _one_family(pods, address)
-    yield Variable(name="pod_cidr", value=pod_network, source=pods_from, note=pod_note)
-    yield _mask(snapshot, pod_network)
-    yield Variable(name="service_cidr", value=chosen, source=source, note=note)
+    # A controller manager that allocates no pod CIDRs ignores its flag, so an overlap there may not be a real one.
+    if pods[0].overlaps(services) and not any(node.spec.pod_cidr for node in snapshot.api.nodes):
+        used = _parse_networks(of_proxy)
+        if used and used[0].overlaps(pods[0]) and not used[0].overlaps(services):
+            return used, proxy_source
+    return pods, source or proxy_source
 
 
-def _mask(snapshot: ClusterReading, pods: str) -> Variable:
-    known = next((cidr for node in snapshot.api.nodes if (cidr := node.spec.pod_cidr)), "")
-    if known and ip_network(known).version == ip_network(pods).version:
-        length = ip_network(known).prefixlen
-        return Variable(name="pod_cidr_node_mask", value=length, source="spec.podCIDR of the Nodes")
-    given, source = _flag(snapshot, "kube-controller-manager", "node-cidr-mask-size")
-    default = 24 if ip_network(pods).version == 4 else 64  # noqa: PLR2004 - the version of IP
-    length = int(given) if given.isdigit() else default
-    return Variable(name="pod_cidr_node_mask", value=length, source=source or "default of Kubernetes")
-
-
-def _one_family(networks: str, service: str) -> tuple[str, str]:
-    """Return one of a pair of networks, the one with the family of ``service``, and a note if there are two."""
-    try:
-        parts = [ip_network(part.strip(), strict=False) for part in networks.split(",")]
-    except ValueError as e:
-        raise PreflightError(f"a component runs with an invalid network: {e}", hint="nothing was written") from e
-    version = ip_address(service).version if service else parts[0].version
-    found = next((part for part in parts if part.version == version), parts[0])
-    return str(found), f"the cluster is dual-stack: {networks}; scaler uses this one" if len(parts) > 1 else ""
+def _mask(snapshot: ClusterReading, name: str, pods: _Network) -> Variable:
+    cidrs = (ip_network(cidr) for node in snapshot.api.nodes for cidr in node.spec.pod_cidrs)
+    if known := next((each for each in cidrs if each.version == pods.version), None):
+        return Variable(name=name, value=known.prefixlen, source="spec.podCIDR of the Nodes")
+    for flag in (f"node-cidr-mask-size-ipv{pods.version}", "node-cidr-mask-size"):
+        given, source = _flag(snapshot, "kube-controller-manager", flag)
+        if given.isdigit() and int(given) >= pods.prefixlen:
+            return Variable(name=name, value=int(given), source=source)
+    return Variable(name=name, value=max({4: 24, 6: 64}[pods.version], pods.prefixlen), source="default of Kubernetes")
 
 
 def _dns(snapshot: ClusterReading) -> Iterator[Variable]:
@@ -145,7 +195,7 @@ def _dns(snapshot: ClusterReading) -> Iterator[Variable]:
         yield Variable(name="cluster_dns", value=given.split(",")[0], source=where, note=note)
     else:
         services = _flag(snapshot, "kube-apiserver", "service-cluster-ip-range")[0] or DEFAULT_SERVICES
-        network = ip_network(_one_family(services, "")[0])
+        network = _parse_networks(services)[0]
         note = "the cluster has no DNS Service, and kubelets name none"
         yield Variable(name="cluster_dns", value=str(network[10]), source="the usual address", note=note)
     domain, source = _kubelet_setting(snapshot, "cluster-domain", "clusterDomain")

@@ -207,7 +207,8 @@ def examine(
             return network.result()
 
         progress("examining " + host_list(host.name for host in candidates))
-        endpoints = [cluster.settings.api_endpoint, *(f"{master.address}:6443" for master in cluster.masters)]
+        servers = (cluster.settings.endpoint_for(master, master=True) for master in cluster.masters)
+        endpoints = [cluster.settings.api_endpoint, *servers]
         ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
         readings = {} if booted else power.read_all(cluster, joining)
         off = frozenset(name for name, reading in readings.items() if reading.state == "off")

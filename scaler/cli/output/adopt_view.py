@@ -6,11 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from scaler.cli.output import hints
 from scaler.cli.output.console import lines, out, paragraph
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from scaler.adopt.commands import Command
     from scaler.adopt.compare import InventoryDifference
     from scaler.adopt.model import Variable
     from scaler.adopt.service import Adopted
@@ -25,7 +27,14 @@ def data(found: Adopted) -> dict[str, Any]:
         "kubernetes_version": found.version,
         "hosts": found.groups,
         "variables": {each.name: each.model_dump(mode="json", exclude={"name"}) for each in found.variables},
-        "commands": {each.name: {"works": each.works, "why": each.why} for each in found.commands},
+        "commands": {
+            each.name: {
+                "works": each.works,
+                "why": hints.for_cluster(each.why),
+                "obstacles": [dict(o) for o in each.obstacles],
+            }
+            for each in found.commands
+        },
         "worker_model": model and model.model_dump(mode="json"),
         "warnings": list(found.warnings),
     }
@@ -50,16 +59,28 @@ def show(found: Adopted) -> None:
         typer.echo(f"  equals   {', '.join(model.verified)}")
         for line in model.undecided:
             typer.echo(f"  differs  {line}")
-    typer.echo("\ncommands")
-    # Commands with the same reason share a line.
-    alike = dict[tuple[bool, str], list[str]]()
-    for each in found.commands:
-        alike.setdefault((each.works, each.why), []).append(each.name)
-    for (works, why), names in alike.items():
-        out().print(f"  {'work   ' if works else 'refused'}  {', '.join(names)}{f': {why}' if why else ''}")
+    for line in _command_lines(found.commands):
+        paragraph(out(), line)
     for warning in found.warnings:
         paragraph(out(), f"\nwarning: {warning}")
     paragraph(out(), f"\nThe inventory is in {found.directory}\nNext: scaler status")
+
+
+def _command_lines(commands: Sequence[Command]) -> Iterator[str]:
+    """Yield the commands by their state, then each obstacle once."""
+    states, obstacles = dict[tuple[str, str], list[str]](), dict[tuple[str, str], list[str]]()
+    for each in sorted(commands, key=lambda each: (not each.works, bool(each.obstacles))):
+        state = ("not yet" if each.works else "refused", "") if each.obstacles else ("work", each.note)
+        states.setdefault(state, []).append(each.name)
+        for obstacle in each.obstacles:
+            obstacles.setdefault((obstacle.message, obstacle.next), []).append(each.name)
+    yield "\ncommands"
+    for (label, note), names in states.items():
+        yield f"  {label:7}  {', '.join(names)}{f': {note}' if note else ''}"
+    if obstacles:
+        yield "\nobstacles"
+    for (message, step), names in obstacles.items():
+        yield f"  {', '.join(names)}: " + "\n    ".join([*message.splitlines(), *([f"next: {step}"] if step else [])])
 
 
 def _rows(variable: Variable) -> Iterator[tuple[str, str, str]]:

@@ -18,7 +18,8 @@ class OnEveryNode(InPlace):
 
     def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:
         """Return one for each host, workers first."""
-        masters = cluster.masters if cluster.settings.masters_are_nodes else ()
+        settings = cluster.settings
+        masters = cluster.masters if settings.masters_are_nodes and settings.local_balancer_on_masters else ()
         hosts = {host.name: host for host in (*cluster.workers, *masters, *cluster.loadbalancers)}
         return tuple(Balancer(name, host) for name, host in hosts.items())
 

@@ -28,6 +28,11 @@ class RunningBalancer(Value):
     check: tuple[str, ...]
     reload: str
 
+    def must_be_reloadable(self, host: Host) -> None:
+        """Raise StepError if only a restart would apply a new configuration."""
+        if not self.reload:
+            raise StepError(f"{self.unit} cannot be reloaded: it has no ExecReload", hint=f"add one on {host.name}")
+
 
 class _RunningBalancers(Value):
     running: tuple[RunningBalancer, ...]
@@ -121,8 +126,7 @@ def _write(
 ) -> None:
     wanted = {master.name: master.address for master in masters}
     for program, path in _must_find(clients, host):
-        if not program.reload:
-            raise StepError(f"{program.unit} cannot be reloaded: give it an ExecReload")
+        program.must_be_reloadable(host)
         old = program.files[path]
         new = backend_lines.with_backends(old, clients.masters_by_name, wanted, aside)
         if not only_validate:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
-from scaler.model.endpoints import join_host_port
 from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
@@ -23,7 +22,7 @@ _EVERY = 0.25
 
 def client_for(context: StepContext, host: Host) -> Kube:
     """Return a client for ``host``'s own API server."""
-    return context.kube.at(join_host_port(host.address, 6443))
+    return context.kube.at(context.cluster.settings.endpoint_for(host, master=True))
 
 
 def why_not_ready(context: StepContext, host: Host) -> str:

@@ -133,7 +133,8 @@ def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str
     last = ", the holder of the VIP last" if settings.vip else ""
     where = f"one load balancer after another{last}"
     if settings.balancer_on_each_node:
-        masters = " and each master" if settings.loadbalancer == "existing-local" and settings.masters_are_nodes else ""
+        on_masters = settings.masters_are_nodes and settings.local_balancer_on_masters
+        masters = " and each master" if settings.loadbalancer == "existing-local" and on_masters else ""
         where = f"the load balancer on each worker{masters}, one first and then in batches"
     files = ", ".join(plan.balancer_files) or lb.driver_for(settings.loadbalancer).configuration
     edit = [f"Change only the lines that name masters in {files}; changes made by hand are kept."] if files else []

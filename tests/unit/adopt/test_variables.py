@@ -70,11 +70,11 @@ def test_a_node_local_dns_cache_is_noted_and_not_written() -> None:
     assert dns.note.startswith("kubelets write 169.254.20.10 into pods")
 
 
-def test_one_family_of_a_dual_stack_cluster_is_used() -> None:
-    manager = readings.MANAGER.replace("172.20.0.0/16", "fc00:2222::/112,172.16.0.0/12")
-    pods = found(readings.cluster(manager=manager))["pod_cidr"]
-    assert pods.value == "172.16.0.0/12"
-    assert "dual-stack" in pods.note
+@pytest.mark.parametrize(("flag", "mask"), [("--node-cidr-mask-size-ipv6=120", 120), ("", 112)])
+def test_a_pair_of_networks_has_a_node_mask_for_each_family(flag: str, mask: int) -> None:
+    snapshot = readings.cluster(manager=f"{readings.MANAGER} {flag}".replace("/16", "/16,fc00:2222::/112"))
+    names = ("pod_cidr", "pod_cidr_node_mask", "pod_cidr_node_mask_ipv6")
+    assert [value(snapshot, name) for name in names] == ["172.20.0.0/16,fc00:2222::/112", 24, mask]
 
 
 def test_settings_of_etcd_may_be_in_its_environment_only() -> None:

@@ -1,0 +1,170 @@
+"""Run those checks of the commands that need no new host, on an inventory that was just written."""
+
+from __future__ import annotations
+
+import shutil
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.adopt.commands import CONTROL_PLANE, Obstacle
+from scaler.app import networks
+from scaler.app.control_plane import endpoint, parity
+from scaler.drivers import lb
+from scaler.drivers.lb import in_place
+from scaler.errors import PreflightError, ScalerError
+from scaler.gateways import kube
+from scaler.gateways.local import text
+from scaler.gateways.parallel import catch_error, run_each
+from scaler.install.binaries import kubectl_binary
+from scaler.install.reference import master, master_credentials
+from scaler.install.reference.workers import with_pod_cidrs
+from scaler.model import backend_lines
+from scaler.plan import etcd_versions
+from scaler.plan.plan import FromModel
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from scaler.adopt.commands import Command
+    from scaler.adopt.workers import Workers
+    from scaler.app.session import Session
+    from scaler.install.masters import Group
+
+_NEW_MASTER = ("add-master", "replace-master")
+
+
+class _Check(NamedTuple):
+    commands: Sequence[str]
+    run: Callable[[Session], object]
+
+
+class _RefusalError(PreflightError):
+    """An obstacle in the way the cluster was built."""
+
+
+def with_obstacles(session: Session, commands: Sequence[Command], workers: Workers) -> tuple[Command, ...]:
+    """Return ``commands`` with the errors that their plans would end with.
+
+    None of these is stored in ``refused_commands``: a command works as soon as the cause is removed.
+    """
+    checks = {str(number): check for number, check in enumerate(_checks(session, workers))}
+    results = run_each(checks, lambda key: checks[key].run(session))
+    found = {each.name: each for each in commands}
+    for key, check in checks.items():
+        if isinstance(error := results[key], ScalerError):
+            hint = error.hint.removesuffix("nothing was changed").rstrip("; ")
+            obstacle = Obstacle(message=error.message, next=hint or "scaler status")
+            for name in check.commands:
+                found[name] = found[name].with_obstacle(obstacle, refuses=isinstance(error, _RefusalError))
+    return tuple(found.values())
+
+
+def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
+    cluster, settings = session.cluster, session.cluster.settings
+    new_node = ("add-node", *(_NEW_MASTER if settings.masters_are_nodes else ()))
+    yield _Check(["kubectl"], _check_kubectl)
+    yield _Check(["add-node"], lambda _: session.installer.workers.usable_model())
+    yield _Check(["add-node"], partial(_check_api_name, workers=workers))
+    yield _Check(new_node, _check_network)
+    yield _Check(new_node, partial(_check_pod_cidrs, workers=workers))
+    yield _Check(new_node, partial(_check_routes, workers=workers))
+    if settings.installer in {"kubeadm", "kubespray"}:
+        return
+    changes = [name for name in CONTROL_PLANE if "master" in name or not cluster.own_etcd]
+    yield _Check(
+        changes, lambda _: session.installer.masters.must_be_changeable(session.ssh, settings, cluster.masters)
+    )
+    yield _Check(["remove-master", "replace-master"], _check_endpoint)
+    if "add-master" not in settings.refused_commands:
+        yield _Check(changes, _check_balancers)
+    yield _Check([name for name in changes if not name.startswith("remove")], _check_etcd_version)
+    yield _Check(["add-etcd", "remove-etcd"], _check_external_etcd)
+    for check in (_check_reference, _check_parity):
+        yield _Check(_NEW_MASTER, partial(check, group="masters"))
+        if not cluster.own_etcd:
+            yield _Check(["add-etcd"], partial(check, group="etcd"))
+
+
+def _check_kubectl(session: Session) -> None:
+    if not (session.store.here(kubectl_binary(session.cluster.settings)) or shutil.which("kubectl")):
+        message = f"{session.cluster.masters[0].name} has no kubectl for this machine"
+        raise PreflightError(message, hint="install kubectl in the PATH of this machine")
+
+
+def _check_api_name(session: Session, workers: Workers) -> None:
+    """Preflight connects to the API before the host gets the model's lines of /etc/hosts."""
+    name = session.cluster.settings.api_host
+    for line in workers.model.hosts if workers.model else ():
+        if name in line.split()[1:]:
+            raise PreflightError(
+                f"the nodes resolve {name}, the name of the API, with /etc/hosts",
+                hint=f"unless DNS has that name, add this line to /etc/hosts of each new host: {line}",
+            )
+
+
+def _check_network(session: Session) -> None:
+    if refusals := networks.inspect(session, kube.inspect(session.kube)).network.refusals:
+        raise PreflightError("; ".join(refusals), hint="correct the inventory, or the network's configuration")
+
+
+def _check_pod_cidrs(session: Session, workers: Workers) -> None:
+    if model := workers.model:
+        routes = next(each.routes for each in workers.read if each.node.name == model.reference)
+        source = FromModel(model=model, expires=session.clock.now().date(), routes=routes)
+        new = session.cluster.masters[0].model_copy(update={"name": "each new host"})
+        with_pod_cidrs(source, session.cluster, kube.inspect(session.kube), [new])
+
+
+def _check_routes(_: Session, workers: Workers) -> None:
+    model = workers.model
+    if model and model.uses("pod_cidr") and not model.uses("peer_ip") and not model.control_plane.network_daemonset:
+        raise PreflightError(
+            f"no unit on {model.reference} sets routes to pods, so a new node would fail its smoke test",
+            hint="route the pod CIDR of each new host in your network before the host joins",
+        )
+
+
+def _check_endpoint(session: Session) -> None:
+    settings = session.cluster.settings
+    if not settings.balancer_on_each_node and "remove-master" not in settings.refused_commands:
+        holders = [host for host in session.cluster.masters if settings.api_host in host.aliases]
+        endpoint.prepare(session, holders, (), dead=False)
+
+
+def _check_balancers(session: Session) -> None:
+    """Check the group ``loadbalancers``, and the first of the load balancers on nodes."""
+    cluster = session.cluster
+    first = map(lb.host_of, lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)[:1])
+    known = {alias: host.address for host in cluster.masters for alias in host.aliases}
+    for host in {each.name: each for each in (*first, *cluster.loadbalancers)}.values():
+        for program, path in in_place.find(session.ssh, host, known):
+            program.must_be_reloadable(host)
+            backend_lines.with_backends(program.files[path], known, {})
+
+
+def _check_etcd_version(session: Session) -> None:
+    if why := etcd_versions.refusal(session.cluster.settings.etcd_version):
+        raise _RefusalError(why, hint="upgrade etcd first")
+
+
+def _check_external_etcd(session: Session) -> None:
+    if session.cluster.own_etcd:
+        raise _RefusalError("etcd runs on the masters", hint="add or remove a master instead")
+
+
+def _check_reference(session: Session, group: Group) -> None:
+    cluster, directory = session.cluster, session.cluster.settings.pki_dir
+    wanted = [(master.ETCD,)] * (group == "etcd" or cluster.own_etcd) + [master.CONTROL_PLANE] * (group == "masters")
+    results = [catch_error(partial(master.read, session.ssh, getattr(cluster, group)[0], each)) for each in wanted]
+    if errors := [each for each in results if isinstance(each, ScalerError)]:
+        raise _RefusalError("\n".join(each.message for each in errors), hint=errors[0].hint)
+    parts = [each for each in results if isinstance(each, master.Part)]
+    master_credentials.find_ca_keys(parts, directory, map(text.read, directory.glob("*.key")), session.clock.now())
+
+
+def _check_parity(session: Session, group: Group) -> None:
+    if getattr(session.cluster, group)[1:]:
+        running = parity.RunningHosts(session, group)
+        if lines := running.check(running.addition_of(())):
+            hint = "make the hosts equal, or add the setting to control_plane_may_differ"
+            raise PreflightError("\n".join(dict.fromkeys(lines)), hint=hint)

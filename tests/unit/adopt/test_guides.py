@@ -1,0 +1,215 @@
+"""What ``adopt`` says about the cluster of each public guide is what ``add-node`` then does."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from scaler.adopt import hosts, service
+from scaler.app import session
+from scaler.cli.main import app
+from scaler.drivers import lb
+from scaler.gateways import inventory
+from scaler.gateways.kube import Kube
+from tests.messages import naming
+from tests.unit.adopt.guides import LB, M1, N3, VIP, Guide, Hosts
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+
+class Row(NamedTuple):
+    """A guide, and words in the obstacles of add-node and add-master; the operator gives ``options`` to adopt."""
+
+    guide: Guide
+    add_node: tuple[str, ...] = ()
+    add_master: tuple[str, ...] = ()
+    options: tuple[str, ...] = ()
+    joins: bool = True
+
+
+WORKERS, CALICO, FLANNEL = ("n1", "n2"), "calico-node", "kube-flannel-ds"
+KUBEASZ_OLD = Guide("1.22.2", "ipvs", f"{FLANNEL}-amd64", "172.20.0.0/16", "10.68.0.0/16", docker=True)
+KUBEASZ = replace(
+    KUBEASZ_OLD, version="1.30.1", network=CALICO, docker=False, files={"/etc/calico/ssl/calico-key.pem": "key"}
+)
+CBY = Guide(
+    "1.28.3",
+    "ipvs",
+    CALICO,
+    "172.16.0.0/12,fc00:2222::/112",
+    "10.96.0.0/12,fd00:1111::/112",
+    "127.0.0.1:8443",
+    own_etcd_ca=True,
+)
+OPT = Guide("1.22.4", "iptables", CALICO, server=f"{VIP}:16443", balancers=("m1",), docker=True, own_etcd_ca=True)
+HARD_WAY = Guide("1.21.0", "iptables", "", "10.200.0.0/16", "10.32.0.0/24", f"{LB}:6443", balancers=(), nodes=WORKERS)
+BALANCER_POD = {"/manifests/balancer.yaml": "kind: Pod\n"}
+QIST = Guide(
+    "1.35.0", "ipvs", FLANNEL, "10.80.0.0/12", "10.66.0.0/16", balancers=(), port=5443, user="k8s", files=BALANCER_POD
+)
+IPVS_UNIT = {"/units/ipvs.service": "ExecStart=/bin/ipvs.sh\n", "/bin/ipvs.sh": "ipvsadm -A -t 10.254.0.3:6443\n"}
+KUBE_INSTALL = Guide(
+    "1.28.2", "ipvs", FLANNEL, services="10.254.0.0/16", server="10.254.0.3:6443", balancers=(), files=IPVS_UNIT
+)
+HARDER_WAY = Guide(
+    "1.31.0",
+    "iptables",
+    "",
+    "10.0.0.0/8",
+    "10.32.0.0/16",
+    "kubernetes:6443",
+    balancers=(),
+    node_mask=16,
+    proxy_cidr="10.0.0.0/12",
+)
+MMUMSHAD = Guide(
+    "1.34.1",
+    "iptables",
+    "weave-net",
+    server=f"{LB}:6443",
+    balancers=("lb",),
+    nodes=WORKERS,
+    odd_flags="--rotate-certificates",
+)
+GITHUBIXX = Guide("1.34.1", "ipvs", "cilium", server=f"{M1}:6443", balancers=(), user="k8s", signer="/ssl/api.pem")
+KEYS, SECRETS, BY_HAND = ("--with-keys",), ("--with-secrets",), ("node_pod_cidr", "routes")
+
+ROWS = {
+    "kubeasz 2.2": Row(replace(KUBEASZ_OLD, version="1.20.1", balancers=WORKERS, masters_server=f"{M1}:6443")),
+    "kubeasz 3.1": Row(KUBEASZ_OLD),
+    "kubeasz 3.6": Row(KUBEASZ, options=SECRETS),
+    "kubeasz 3.7": Row(replace(KUBEASZ, version="1.36.2", proxy="nftables"), options=SECRETS),
+    "cby 1.28": Row(CBY, options=KEYS),
+    "cby 1.36": Row(replace(CBY, version="1.36.0"), options=KEYS),
+    "ansible-install-k8s 1.22": Row(OPT, options=KEYS),
+    "ansible-install-k8s 1.25": Row(replace(OPT, version="1.25.4"), options=KEYS),
+    "k8s-ha-install": Row(replace(OPT, version="1.20.0", proxy="ipvs", pods="172.16.0.0/12"), options=KEYS),
+    "kubeasy": Row(replace(OPT, version="1.27.3", network=FLANNEL, docker=False, server=f"{VIP}:8443"), options=KEYS),
+    "qist": Row(QIST, add_master=("5443", "root", "127.0.0.1:6443")),
+    "kube-install": Row(KUBE_INSTALL, add_master=("10.254.0.3:6443",)),
+    "the hard way 1.21": Row(HARD_WAY, BY_HAND, ("external",)),
+    "the hard way 1.32": Row(
+        replace(HARD_WAY, version="1.32.3", certified=(), etcd_tls=False), ("certificate", M1), ("TLS",), joins=False
+    ),
+    "mmumshad": Row(MMUMSHAD, options=("--reference=n1", f"--loadbalancer={LB}")),
+    "the harder way": Row(HARDER_WAY, BY_HAND, ("external",)),
+    "githubixx": Row(GITHUBIXX, ("/ssl/api.pem", "--cluster-signing-key-file"), ("root",), joins=False),
+}
+
+
+@pytest.fixture
+def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[Guide], None]:
+    """Put a guide's cluster in the place of SSH and the API: nothing is contacted."""
+
+    def trust(_: object, tried: dict[str, list[str]], target: Path, __: object) -> Any:
+        target.touch()
+        return {name: addresses[0] for name, addresses in tried.items()}, {}
+
+    def replace_clients(guide: Guide) -> None:
+        ssh, api = Hosts(guide), guide.api()
+        for module in (service, session):
+            monkeypatch.setattr(module, "ParamikoSsh", lambda *_: ssh)
+        monkeypatch.setattr(Kube, "connect", lambda *_, **__: api)
+
+    monkeypatch.setenv("SCALER_INVENTORIES", str(tmp_path))
+    monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
+    monkeypatch.setattr(hosts, "trust", trust)
+    return replace_clients
+
+
+def scaler(*argv: str, exit_code: int = 0) -> Any:
+    done = CliRunner().invoke(app, [*argv, "--output", "json"])
+    assert done.exit_code == exit_code, done.output
+    return json.loads(done.stdout)["error" if exit_code else "data"]
+
+
+def adopt(*options: str, exit_code: int = 0) -> Any:
+    return scaler("adopt", M1, "--name=prod", *options, exit_code=exit_code)
+
+
+def plan_add_node(home: Path, exit_code: int = 0, **variables: str) -> Any:
+    path = home / "prod" / "hosts.yml"
+    listed = yaml.safe_load(path.read_text())
+    listed["all"]["children"]["standby"]["hosts"] = {"n3": {"ansible_host": N3, **variables}}
+    path.write_text(yaml.safe_dump(listed))
+    return scaler("add-node", "n3", "--cluster=prod", "--plan", exit_code=exit_code)
+
+
+@pytest.mark.parametrize("row", ROWS.values(), ids=list(ROWS))
+def test_add_node_is_planned_or_adopt_names_the_obstacle(start: Any, tmp_path: Path, row: Row) -> None:
+    guide = row.guide
+    start(guide)
+    found = adopt(*row.options)
+    for name, words in (("add-node", row.add_node), ("add-master", row.add_master)):
+        command = found["commands"][name]
+        assert command["why"] == naming(*words) if words else command["obstacles"] == []
+        assert all(each["next"] for each in command["obstacles"])
+    assert [found["commands"][name]["works"] for name in ("add-node", "add-master")] == [row.joins, not row.add_master]
+    values = {name: each["value"] for name, each in found["variables"].items()}
+    assert (values["pod_cidr"], values["service_cidr"]) == (guide.proxy_cidr or guide.pods, guide.services)
+    assert values["cni"] == next((each for each in ("calico", "flannel", "cilium") if each in guide.network), "none")
+    if row.add_node:
+        refusal = plan_add_node(tmp_path, exit_code=4)["message"]
+        assert found["commands"]["add-node"]["obstacles"][0]["message"] in refusal
+    if row.joins:
+        by_hand = {"node_pod_cidr": guide.pod_cidrs("n3")[0]} if row.add_node else {}
+        assert plan_add_node(tmp_path, **by_hand)["plan"]["from_model"]["compared"] == "n1"
+
+
+@pytest.mark.parametrize(
+    ("guide", "command", "words"),
+    [
+        (CBY, "add-master", ("etcd-ca.key", "scaler adopt --refresh --with-keys --name prod")),
+        (MMUMSHAD, "add-node", ("n2", "--reference")),
+        (replace(OPT, server=f"{M1}:6443", balancers=()), "remove-master", ("api_endpoint", M1)),
+        (replace(KUBEASZ, balancers=WORKERS, server="127.0.0.1:8443"), "add-master", ("m1", "external")),
+        (replace(KUBE_INSTALL, files={}), "add-node", ("10.254.0.3:6443", "worker model")),
+        (replace(QIST, files={}), "add-node", ("127.0.0.1:6443", "worker model")),
+        (KUBEASZ, "add-etcd", ("masters",)),
+    ],
+)
+def test_an_obstacle_is_named(start: Any, guide: Guide, command: str, words: tuple[str, ...]) -> None:
+    start(guide)
+    assert adopt()["commands"][command]["why"] == naming(*words)
+
+
+def test_the_printed_step_removes_its_obstacle(start: Any, tmp_path: Path) -> None:
+    start(KUBEASZ)
+    step = "scaler adopt --refresh --with-secrets --name prod"
+    assert CliRunner().invoke(app, ["adopt", M1, "--name=prod"]).stdout == naming("not yet", step)
+    plan_add_node(tmp_path, exit_code=4)
+    scaler(*step.split()[1:])
+    plan_add_node(tmp_path)
+
+
+@pytest.mark.parametrize("name", ["kubeasz 2.2", "kubeasz 3.1"])
+def test_only_hosts_with_a_load_balancer_get_new_backends(start: Any, tmp_path: Path, name: str) -> None:
+    start(ROWS[name].guide)
+    adopt()
+    cluster = inventory.read(tmp_path / "prod")
+    balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+    assert {each.name for each in balancers} == set(ROWS[name].guide.balancers)
+
+
+@pytest.mark.parametrize("services", ["fd00:1111::/112", "fd00:1111::/112,10.96.0.0/12"])
+def test_a_cluster_without_ipv4_as_its_first_family_is_refused(start: Any, tmp_path: Path, services: str) -> None:
+    start(replace(CBY, services=services))
+    assert adopt(exit_code=4)["message"] == naming("m1", services)
+    assert not (tmp_path / "prod").exists()
+
+
+def test_an_inventory_may_have_only_the_ipv4_networks(start: Any, tmp_path: Path) -> None:
+    start(CBY)
+    adopt()
+    path = tmp_path / "prod" / "group_vars" / "all.yml"
+    values = yaml.safe_load(path.read_text()) | {"pod_cidr": "172.16.0.0/12", "service_cidr": "10.96.0.0/12"}
+    del values["pod_cidr_node_mask_ipv6"]
+    path.write_text(yaml.safe_dump(values))
+    assert scaler("adopt", "--refresh", "--name=prod")["differences"] == []
