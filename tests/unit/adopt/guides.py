@@ -53,6 +53,8 @@ class Guide:
     own_etcd_ca: bool = False
     node_mask: int = 24
     proxy_cidr: str = ""
+    hosts: str = ""
+    reload: str = "systemctl reload lb"
     # More files of each node, and more flags of the kubelet on n2.
     files: dict[str, str] = field(default_factory=dict)
     odd_flags: str = ""
@@ -211,6 +213,7 @@ class Hosts(FakeSsh):
         return {
             "units": [path.rpartition("/")[2] for path in texts if path.endswith(".service")],
             "commands": commands,
+            "hosts": guide.hosts,
             "files": {
                 path: {"text": None if "-key" in path and not request["secrets"] else texts[path]} for path in texts
             },
@@ -218,5 +221,5 @@ class Hosts(FakeSsh):
         }
 
     def _balancer(self, name: str, _: Json) -> Json:
-        running = {"unit": "lb.service", "files": {"/lb.conf": f"server {M1}:6443;"}, "check": [], "reload": "true"}
-        return {"running": [running] * (name in self.guide.balancers)}
+        running = {"unit": "lb.service", "files": {"/lb.conf": f"server {M1}:6443;"}, "check": []}
+        return {"running": [{**running, "reload": self.guide.reload}] * (name in self.guide.balancers)}

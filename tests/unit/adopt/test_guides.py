@@ -92,7 +92,7 @@ ROWS = {
     "ansible-install-k8s 1.25": Row(replace(OPT, version="1.25.4"), options=KEYS),
     "k8s-ha-install": Row(replace(OPT, version="1.20.0", proxy="ipvs", pods="172.16.0.0/12"), options=KEYS),
     "kubeasy": Row(replace(OPT, version="1.27.3", network=FLANNEL, docker=False, server=f"{VIP}:8443"), options=KEYS),
-    "qist": Row(QIST, add_master=("5443", "root", "127.0.0.1:6443")),
+    "qist": Row(QIST, add_master=("5443", "127.0.0.1:6443", "root")),
     "kube-install": Row(KUBE_INSTALL, add_master=("10.254.0.3:6443",)),
     "the hard way 1.21": Row(HARD_WAY, BY_HAND, ("external",)),
     "the hard way 1.32": Row(
@@ -172,6 +172,8 @@ def test_add_node_is_planned_or_adopt_names_the_obstacle(start: Any, tmp_path: P
         (replace(KUBEASZ, balancers=WORKERS, server="127.0.0.1:8443"), "add-master", ("m1", "external")),
         (replace(KUBE_INSTALL, files={}), "add-node", ("10.254.0.3:6443", "worker model")),
         (replace(QIST, files={}), "add-node", ("127.0.0.1:6443", "worker model")),
+        (replace(QIST, server="api:6443", hosts=f"{LB} api"), "add-node", ("/etc/hosts", f"{LB} api")),
+        (replace(KUBEASZ, reload=""), "remove-master", ("ExecReload", "n1")),
         (KUBEASZ, "add-etcd", ("masters",)),
     ],
 )
@@ -183,7 +185,8 @@ def test_an_obstacle_is_named(start: Any, guide: Guide, command: str, words: tup
 def test_the_printed_step_removes_its_obstacle(start: Any, tmp_path: Path) -> None:
     start(KUBEASZ)
     step = "scaler adopt --refresh --with-secrets --name prod"
-    assert CliRunner().invoke(app, ["adopt", M1, "--name=prod"]).stdout == naming("not yet", step)
+    output = CliRunner().invoke(app, ["adopt", M1, "--name=prod"]).stdout
+    assert (output, output) == (naming("not yet", "add-node"), naming(step))
     plan_add_node(tmp_path, exit_code=4)
     scaler(*step.split()[1:])
     plan_add_node(tmp_path)
