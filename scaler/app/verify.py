@@ -232,7 +232,8 @@ def _read_facts(
 
 def _not_ready(node: Node, chosen: Sequence[Check]) -> NodeResult:
     why = f"the Node is not Ready: {node.why_not_ready}"
-    results = tuple(Result(check=each.name, group=each.group, outcome="failed", reason=why) for each in chosen[:1])
+    check = checks.most_basic(chosen)
+    results = (Result(check=check.name, group=check.group, outcome="failed", reason=why),) if check else ()
     return NodeResult(node=node.name, checks=results)
 
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
 from pydantic import Field
 
 from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 Outcome = Literal["passed", "failed", "not there", "not run"]
 
@@ -34,3 +37,7 @@ class NodeResult(Value):
     def failed(self) -> tuple[Result, ...]:
         """The checks that failed."""
         return tuple(each for each in self.checks if each.outcome == "failed")
+
+    def with_checks(self, newer: Iterable[Result]) -> NodeResult:
+        """Return a copy in which the ``newer`` results replace those of the same checks."""
+        return self.model_copy(update={"checks": tuple({each.check: each for each in (*self.checks, *newer)}.values())})

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.kube import resources
+from scaler.verify import dns
 from scaler.verify.checks import ClusterFeatures
 
 if TYPE_CHECKING:
@@ -52,9 +53,7 @@ def _name(data: dict[str, Any]) -> str:
 
 
 def _is_dns(service: dict[str, Any], dns_ip: str) -> bool:
-    if dns_ip:
-        return bool(service["spec"].get("clusterIP") == dns_ip)
-    return service["metadata"].get("labels", {}).get("k8s-app") in {"kube-dns", "coredns"}
+    return dns.is_service(service) or bool(dns_ip and service["spec"].get("clusterIP") == dns_ip)
 
 
 def _is_default(storage_class: dict[str, Any]) -> bool:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import scaled_int
-from scaler.verify import checks
+from scaler.verify import checks, cluster_faults
 from scaler.verify.checks import ShellCheck
 from scaler.verify.peers import PEERS
 
@@ -31,7 +31,9 @@ _API = ShellCheck(
 
 def is_in_doubt(result: NodeResult) -> bool:
     """Return whether the result may be better with another peer."""
-    open_checks = {each.check for each in result.checks if each.outcome in {"failed", "not run"}}
+    open_checks = {
+        each.check for each in result.checks if each.outcome in {"failed", "not run"}
+    } - cluster_faults.CHECKS
     return bool(result.peers and open_checks) and open_checks <= {*BETWEEN_NODES, _SERVICE}
 
 
@@ -46,13 +48,13 @@ def recheck(verification: Verification, results: Sequence[NodeResult], peers: Se
     judged = run_each(set(doubted) & set(new), lambda name: network.judge(by_node[name]), at_once=_AT_ONCE)
     by_node |= {name: result for name, result in judged.items() if not isinstance(result, ScalerError)}
     # The Service also leads to the pods on faulty nodes, until these pods are deleted.
-    again = [name for name in new if [each.check for each in by_node[name].failed] == [_SERVICE]]
+    again = [name for name in new if {x.check for x in by_node[name].failed} - cluster_faults.CHECKS == {_SERVICE}]
     sound = {*again, *(peer for name in again for peer in by_node[name].peers)}
     if again and (others := [name for name in running if name not in sound]):
         verification.delete_pods(others)
         for name, answer in run_each(again, lambda name: verification.run_line(_line(_SERVICE), name, name)).items():
             if not isinstance(answer, ScalerError):
-                by_node[name] = _with(by_node[name], [answer])
+                by_node[name] = by_node[name].with_checks([answer])
     return list(by_node.values())
 
 
@@ -71,12 +73,12 @@ class _Network:
             # This raises if it is the node itself on which no check runs any more.
             self._verification.run_line(_line("exec-answers"), name, name)
         if links and not reached and self._is_faulty(name, list(links)):
-            return _with(result, next(iter(links.values())))
+            return result.with_checks(next(iter(links.values())))
         for peer, link in links.items():
             if not _passed(link) and peer not in self._new:
                 unusable[peer] = f"its pod network fails: {next(x.reason for x in link if x.outcome != 'passed')}"
         why = "no other node has a pod network that is known to work"
-        result = _with(result, links[reached]) if reached else _without_peers(result, why)
+        result = result.with_checks(links[reached]) if reached else _without_peers(result, why)
         return result.model_copy(update={"peers": (reached,) if reached else ()})
 
     def _is_faulty(self, name: str, peers: Sequence[str]) -> bool:
@@ -107,11 +109,7 @@ class _Network:
 def _without_peers(result: NodeResult, why: str) -> NodeResult:
     """Return ``result`` with the checks between nodes as not run."""
     update = {"outcome": "not run", "reason": why}
-    return _with(result, [each.model_copy(update=update) for each in result.checks if each.check in BETWEEN_NODES])
-
-
-def _with(result: NodeResult, newer: Iterable[Result]) -> NodeResult:
-    return result.model_copy(update={"checks": tuple({each.check: each for each in (*result.checks, *newer)}.values())})
+    return result.with_checks([each.model_copy(update=update) for each in result.checks if each.check in BETWEEN_NODES])
 
 
 def _passed(results: Iterable[Result]) -> bool:

@@ -78,13 +78,19 @@ class Verification:
         self._deadline = 0.0
         self.unusable: dict[str, str] = {}
 
+    @property
+    def second_service_ip(self) -> str:
+        """Return the second ClusterIP of the main Service; empty unless the API server is dual-stack."""
+        return "".join(self._services.get("verify", {}).get("clusterIPs", ())[1:])
+
     def begin(self, holder: str = "") -> None:
         """Create the namespace and the shared objects."""
         hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._wanted)
         self._namespace.open(holder if self._namespace.temporary else "", privileged=hosts)
         self._admission = Admission(self._namespace, self._image)
         place = self._admission.place()
-        (service,) = main_service(place)
+        # The Service gets two ClusterIPs wherever RequireDualStack would, and a single-stack cluster admits it too.
+        (service,) = main_service(place, ipFamilyPolicy="PreferDualStack")
         if holder:
             service["metadata"]["annotations"][HOLDER_ANNOTATION] = holder
         self._namespace.create([service, *([] if self._quick else volume_content(place))])
@@ -117,8 +123,11 @@ class Verification:
             for each in services
             if each["metadata"]["name"].startswith(self._namespace.prefix)
         }
+        if self.second_service_ip and not any(self._is_ready(name) and self._peer(name).second_ip for name in peers):
+            # The peer whose pod started first may be the only one without the second family.
+            self._wait_for_pods([], peers if any(map(self._is_ready, peers)) and not every_peer else [], all)
         addresses = {name: self._peer(name) for name in (*names, *peers) if self._is_ready(name)}
-        self._running = [name for name in peers if name in addresses]
+        self._running = sorted(filter(addresses.__contains__, peers), key=lambda name: not addresses[name].second_ip)
         for name in peers if every_peer or not self._running else ():
             if name not in addresses:
                 self.unusable[name] = self._why_not_ready(name)
@@ -276,7 +285,8 @@ class Verification:
         status = self._status(name)
         service_ip = self._services.get(f"on-{number}", {}).get("clusterIP", "")
         ports = self._services.get(f"port-{number}", {"ports": [{}]})["ports"]
-        return Peer(name, status["podIP"], status.get("hostIP", ""), service_ip, ports[0].get("nodePort", 0))
+        second_ip = "".join(each["ip"] for each in status.get("podIPs", ())[1:])
+        return Peer(name, status["podIP"], status.get("hostIP", ""), service_ip, ports[0].get("nodePort", 0), second_ip)
 
     def _verify_node(self, name: str, peers: Sequence[Peer], addresses: dict[str, Peer]) -> NodeResult:
         began = self._namespace.clock.monotonic()
@@ -302,6 +312,7 @@ class Verification:
         target = CheckTarget(
             own=own,
             service_ip=self._services["verify"]["clusterIP"],
+            second_service_ip=self.second_service_ip,
             peers=tuple(peers),
             affine_ip=self._services.get("affine", {}).get("clusterIP", ""),
             facts=self._facts,
@@ -422,7 +433,7 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
 
 def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
     """Return the results if a node's main pod does not run: all checks have failed, and one of them has the reason."""
-    explained = next((check for check in chosen if check.name == "pod-life"), chosen[0] if chosen else None)
+    explained = checks.most_basic(chosen)
     text = f"the pod does not run after {limit_text(min(scaled(START_SECONDS), seconds))}: {why}"
     return [
         Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else _NOT_TRIED)

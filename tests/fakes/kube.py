@@ -49,6 +49,7 @@ class FakeKube(Kube):
     ``before_get``            called before objects are read; ``on_approved`` and ``on_lease`` after those writes
     ``pod_answers``           the output of a script in a pod on a node; ``pod_log`` its log
     ``pod_ends``              whether a deleted pod ends at once; its controller creates another on an uncordoned node
+    ``pod_has_ipv6``          whether pods on a node get a second address; ``dual_stack`` whether Services can
     ``pod_fits``              whether the scheduler may place a test pod on a node
     ``kubelet_fails``         why the API servers get no answer from a node's kubelet
     ``requests``, ``evicted``   the requests, and the pods that it evicted, in order
@@ -77,6 +78,8 @@ class FakeKube(Kube):
         self.pod_log: Callable[[str], str] = lambda _: "scaler-verify-runs\n"
         self.pod_answers: Callable[[str, str], str] = all_well
         self.pod_starts: Callable[[str], bool] = lambda _: True
+        self.pod_has_ipv6: Callable[[str], bool] = lambda _: False
+        self.dual_stack = False
         self.pod_fits: Callable[[str], bool] = lambda _: True
         self.pod_ends: Callable[[str], bool] = lambda _: True
         self.kubelet_fails: Callable[[str], str] = lambda _: ""
@@ -130,6 +133,11 @@ class FakeKube(Kube):
         item = {"kind": kind, "metadata": meta, **more}
         self._store(item)
         return item
+
+    def add_dns(self) -> None:
+        """Add the Service kube-dns with a Ready endpoint."""
+        self.add("Service", "kube-dns", "kube-system", spec={"clusterIP": "10.96.0.10", "ports": [{"port": 53}]})
+        self.add("Endpoints", "kube-dns", "kube-system", subsets=[{"addresses": [{"ip": "10.244.0.2"}]}])
 
     def submit(self, name: str, **spec: object) -> None:
         """Add a CertificateSigningRequest, as a kubelet would."""
@@ -294,6 +302,8 @@ class FakeKube(Kube):
         meta.setdefault("creationTimestamp", self.clock.now().isoformat())
         if item["kind"] == "Service":
             item["spec"].setdefault("clusterIP", "10.96.0.77")
+            if self.dual_stack and item["spec"].get("ipFamilyPolicy", "SingleStack") != "SingleStack":
+                item["spec"]["clusterIPs"] = [item["spec"]["clusterIP"], "fd00:96::77"]
             for port in item["spec"].get("ports", []) if item["spec"].get("type") == "NodePort" else []:
                 port.setdefault("nodePort", 30000 + self._serial)
         if item["kind"] == "CertificateSigningRequest":
@@ -414,6 +424,8 @@ class FakeKube(Kube):
                 **({"podIP": f"10.244.9.{number + 1}"} if runs else {}),
                 "conditions": [{"type": "Ready", "status": "True" if runs else "False"}],
             }
+            if runs and self.pod_has_ipv6(pod["spec"]["nodeName"]):
+                pod["status"]["podIPs"] = [{"ip": pod["status"]["podIP"]}, {"ip": f"fd00:244::{number + 1}"}]
 
 
 def _guards(budget: JsonObject, pod: JsonObject) -> bool:

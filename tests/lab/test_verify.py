@@ -26,6 +26,7 @@ pytestmark = pytest.mark.long
 # What the lab's cluster has none of.
 ABSENT = {
     "dns-outside",
+    *(check.name for check in verify_checks.choose_checks(["dual-stack"])),
     "load-balancer",
     "network-policy",
     "volume-claim",
@@ -250,6 +251,7 @@ def test_names_are_resolved_by_the_clusters_dns(workers: Workers) -> None:
     with workers.dns("cache 30", OUTSIDE):
         report = workers.verify("n1", "--checks", "dns,external-name", "--outside", "www.example.org")
     assert report.outcomes("n1", "passed") == {
+        "dns-answers",
         "dns-headless",
         "dns-outside",
         "dns-service",

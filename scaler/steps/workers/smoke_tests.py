@@ -1,4 +1,4 @@
-"""Run smoke tests on new nodes: pods start, logs and exec work, Services and other nodes are reachable."""
+"""Run smoke tests on new nodes: pods start, logs, exec and DNS work, Services and other nodes are reachable."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import SilentServerError
 from scaler.model.summaries import host_list, shown
+from scaler.model.verification import Result
+from scaler.plan.recipes import init
 from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
 from scaler.steps.workers import readiness
-from scaler.verify import checks, network_faults
-from scaler.verify.checks import ClusterFeatures
+from scaler.verify import checks, cluster_faults, dns, network_faults
+from scaler.verify.checks import ClusterFeatures, dual_stack
+from scaler.verify.checks.services import DNS_ANSWERS
 from scaler.verify.namespace import ScratchNamespace, blocks_joins
 from scaler.verify.peers import PEERS, candidates, choose_peers
 from scaler.verify.verification import Verification, reasons
@@ -37,8 +40,9 @@ def describe_namespace(site: VerifyPods) -> str:
 
 def describe_smoke_tests(image: str, site: VerifyPods) -> str:
     """Describe what the smoke tests will do on each node."""
-    names = ", ".join(check.name for check in checks.checks() if isinstance(check, checks.ShellCheck))
-    return f"Start a pod of {image} on it {describe_namespace(site)}; check logs, {names}."
+    lines = (check for check in checks.checks() if isinstance(check, checks.ShellCheck))
+    names = ", ".join(check.name for check in lines if check not in dual_stack.CHECKS)
+    return f"Start a pod of {image} on it {describe_namespace(site)}; check logs, {names}, in each IP family."
 
 
 def run_smoke_tests(
@@ -52,7 +56,8 @@ def run_smoke_tests(
     for fault in peers.faulty.values():
         context.warn(fault)
     try:
-        results = _verify(context, names, peers)
+        caches = dns.wait_for_caches(context.kube, context.clock, names)
+        results = _verify(context, names, peers, existing, caches)
     except ScalerError as e:
         if blocks_joins(e) or not context.plan.allow_untested:
             resume = f"scaler runs resume {context.run}"
@@ -66,11 +71,13 @@ def run_smoke_tests(
     if lost := {each.node for each in results if _only_lost_the_api(each)}:
         context.say("the API server did not answer: repeating the smoke tests")
         with suppress(ScalerError):
-            again = {each.node: each for each in _verify(context, names, peers) if each.node in lost}
+            again = {each.node: each for each in _verify(context, names, peers, existing, caches) if each.node in lost}
             results = [again.get(each.node, each) for each in results]
     old = {node.name for node in existing} - set(names)
+    results = [_with_cache(_without_consequences(each), caches.get(each.node)) for each in results]
+    _warn_of_cluster_faults(context, [each for each in results if not each.failed])
     for result in (each for each in results if not each.failed):
-        if skipped := [each for each in result.checks if each.outcome == "not run"]:
+        if skipped := [x for x in result.checks if x.outcome == "not run" and x.check not in cluster_faults.CHECKS]:
             _leave_for_verify(context, result.node, ", ".join(each.check for each in skipped), skipped[0].reason)
         elif old and old.isdisjoint(result.peers):
             _leave_for_verify(
@@ -79,23 +86,77 @@ def run_smoke_tests(
     return {result.node: reasons(result) for result in results if result.failed}
 
 
+def _without_consequences(result: NodeResult) -> NodeResult:
+    """Leave out DNS and the second IP family if a more basic check has failed, or did not run for the same reason."""
+    basic = result.model_copy(
+        update={"checks": tuple(x for x in result.checks if x.check not in cluster_faults.CHECKS)}
+    )
+    known = {each.reason for each in basic.checks if each.outcome == "not run"}
+    return basic if basic.failed else basic.with_checks(each for each in result.checks if each.reason not in known)
+
+
+def _with_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
+    """Return ``result`` with the state of the node's DNS cache in the check of DNS."""
+    if cache is None:
+        return result
+    failed = [each.reason for each in result.failed if each.check == DNS_ANSWERS.name]
+    if not (cache.faulty or failed):
+        return result
+    reason = "; ".join([*failed, cache.message])
+    outcome = "not run" if cache.excused else "failed"
+    return result.with_checks([Result(check=DNS_ANSWERS.name, group="dns", outcome=outcome, reason=reason)])
+
+
+def _warn_of_cluster_faults(context: RunContext, results: Sequence[NodeResult]) -> None:
+    for group, what in (("dns", "DNS"), ("dual-stack", "the second IP family")):
+        why = {r.node: x.reason for r in results for x in r.checks if (x.group, x.outcome) == (group, "not run")}
+        if why:
+            _warn_unverified(context, what, list(why), next(iter(why.values())))
+
+
+def _warn_unverified(context: RunContext, what: str, names: Sequence[str], why: str) -> None:
+    context.warn(f"{what} is not verified on {shown(host_list(names))}: {why}; test it later: scaler verify {names[0]}")
+
+
 def _only_lost_the_api(result: NodeResult) -> bool:
     return bool(result.failed) and all(SilentServerError.summary in each.reason for each in result.failed)
 
 
-def _verify(context: RunContext, names: Sequence[str], peers: Peers) -> list[NodeResult]:
+def _verify(
+    context: RunContext,
+    names: Sequence[str],
+    peers: Peers,
+    existing: Sequence[Node],
+    caches: Mapping[str, dns.DnsCache],
+) -> list[NodeResult]:
     """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up."""
     where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
-    verification = Verification(where, ClusterFeatures(), checks.checks(), image=context.verify_image, quick=True)
+    no_dns = dns.why_unavailable(context.kube)
+    # In a new cluster, the DNS pods wait for the first node.
+    if no_dns and names and context.plan.change != init.CHANGE:
+        _warn_unverified(context, "DNS", names, no_dns)
+    features = ClusterFeatures(dns="" if no_dns else "kube-dns")
+    verification = Verification(where, features, checks.checks(), image=context.verify_image, quick=True)
     results: list[NodeResult] = []
     try:
         # The tests of the hosts before these had the same namespace.
         where.wait_until_deleted()
         verification.begin()
         results = verification.verify(names, peers.names, lambda _: None, peers.spare)
+        results = [
+            _with_cache(x, caches[x.node]) if x.node in caches and caches[x.node].excused else x for x in results
+        ]
         if any(map(network_faults.is_in_doubt, results)):
             usable = [name for name in (*peers.names, *peers.spare) if name not in verification.unusable]
             results = network_faults.recheck(verification, results, usable)
+        by_name = {node.name: node for node in existing if node.name not in {*names, *verification.unusable}}
+        ordered = dict.fromkeys([*(name for each in results for name in each.peers), *peers.names, *peers.spare])
+        results = cluster_faults.recheck(verification, results, [by_name[name] for name in ordered if name in by_name])
+        single = [
+            r.node for r in results for x in r.checks if (x.check, x.outcome) == (dual_stack.ADDRESS.name, "not there")
+        ]
+        if single and verification.second_service_ip:
+            _warn_unverified(context, "the second IP family", single, "Services have two families, but no test pod has")
     except ScalerError as e:
         # Failed checks stay failed if they cannot be repeated.
         if not results:

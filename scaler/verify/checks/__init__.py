@@ -1,7 +1,7 @@
 """Check that workloads run on a node: a check is a shell line in a pod, or a function that reads the API.
 
 Checks that are not ``full`` are the smoke tests of every node that joins; ``scaler verify`` runs all checks. The lines
-only use applets of busybox (sh, date, nc, wc, httpd; ping and nslookup in full ones), so any small image is sufficient.
+only use applets of busybox (sh, date, nc, wc, httpd, nslookup; ping in full ones), so any small image is sufficient.
 """
 
 from __future__ import annotations
@@ -37,7 +37,9 @@ JOIN = "join"
 MAIN_SIZE = {"requests": {"cpu": "50m", "memory": "16Mi"}, "limits": {"cpu": "500m", "memory": "64Mi"}}
 
 Side = Literal["node", "peer", "host", "peer-host", "ping", "peer-ping", "ready"]
-Group = Literal["pod", "access", "cgroup", "namespaces", "probes", "services", "network", "dns", "policy", "workloads"]
+Group = Literal[
+    "pod", "access", "cgroup", "namespaces", "probes", "services", "network", "dual-stack", "dns", "policy", "workloads"
+]
 # The part whose pod runs the lines of each side, and whether that is the pod on the peers instead of the one on the
 # node.
 SIDES: Mapping[Side, tuple[str, bool]] = {
@@ -77,13 +79,17 @@ class ClusterFeatures(NamedTuple):
 
 
 class Peer(NamedTuple):
-    """Another node of the cluster, its pod, and the Service that selects only this pod."""
+    """Another node of the cluster, its pod, and the Service that selects only this pod.
+
+    ``second_ip`` is the pod's address of the other IP family, if it has two.
+    """
 
     name: str
     pod_ip: str
     host_ip: str = ""
     service_ip: str = ""
     node_port: int = 0
+    second_ip: str = ""
 
 
 class CheckTarget(NamedTuple):
@@ -100,6 +106,7 @@ class CheckTarget(NamedTuple):
     number: int = 0
     prefix: str = ""
     resources: Mapping[str, Mapping[str, str]] = MAIN_SIZE
+    second_service_ip: str = ""
 
     def name(self, part: str) -> str:
         """Return the name of the node's object of a part."""
@@ -198,10 +205,11 @@ def fetch_pod_name(address: str, port: int = PORT) -> str:
 def resolves(name: str, address: str = "") -> str:
     """Return a line that resolves ``name`` with the pod's own DNS server, and expects ``address`` in the response."""
     wanted = f"grep -qwF '{address}'" if address else "grep -qi '^Address.*[0-9]'"
+    record = "aaaa" if ":" in address else "a"
     return (
         f"end=$(($(date +%s) + {scaled_int(DNS_SECONDS)})); "
         # The first lines are about the DNS server itself.
-        f'until a=$(nslookup -type=a {name} 2>&1 | sed 1,2d); echo "$a" | {wanted} && exit 0; '
+        f'until a=$(nslookup -type={record} {name} 2>&1 | sed 1,2d); echo "$a" | {wanted} && exit 0; '
         '[ "$(date +%s)" -ge $end ]; do sleep 1; done; '
         f"echo '{name} does not resolve{f' to {address}' if address else ''} in {limit_text(DNS_SECONDS)}: '$a; "
         "exit 1"
@@ -244,6 +252,11 @@ def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[C
 
     everything += (_GRPC,) if _GRPC.name in only else ()
     return tuple(each for each in everything if (not only or named(each, only)) and not named(each, skip))
+
+
+def most_basic(selected: Iterable[Check]) -> Check | None:
+    """Return the check that reports why no check can run on a node."""
+    return max(selected, key=lambda check: (check.name == "pod-life", check.name == "exec-answers"), default=None)
 
 
 def lines(selected: Iterable[Check], side: Side, *, first: bool = False) -> tuple[ShellCheck, ...]:

@@ -13,8 +13,10 @@ from scaler.verify.manifests import CONFIG, LOG_LINE, SECRET
 def _pod_life(context: CheckContext) -> str:
     own = context.target.own
     networks = context.target.facts.pod_networks.get(own.name, ())
-    if networks and not any(ipaddress.ip_address(own.pod_ip) in ipaddress.ip_network(each) for each in networks):
-        return f"the pod's address {own.pod_ip} is not in {', '.join(networks)}, the node's pod network"
+    for address in map(ipaddress.ip_address, filter(None, (own.pod_ip, own.second_ip))):
+        of_family = [each for each in map(ipaddress.ip_network, networks) if each.version == address.version]
+        if of_family and not any(address in each for each in of_family):
+            return f"the pod's address {address} is not in {', '.join(map(str, of_family))}, the node's pod network"
     return context.delete_pod("main", DELETION_SECONDS)
 
 

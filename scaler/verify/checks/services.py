@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from scaler.gateways.kube import resources
-from scaler.gateways.timeouts import scaled_int
+from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.verify.checks import (
     NO_DNS,
+    NOT_THERE,
     OTHER_NODE,
     TIMEOUT_SECONDS,
     Absent,
@@ -80,7 +81,32 @@ def _dns_statefulset(context: CheckContext) -> str | Absent:
     return context.run("main", f"({resolves(full, address)}) || true").strip()
 
 
+_ANSWER_SECONDS = 10
+
+
+def _dns_answers(target: CheckTarget) -> str | Absent:
+    """Resolve a name that has always existed, so that no cache can have a negative answer for it."""
+    if not target.facts.dns:
+        return NO_DNS
+    return (
+        f"command -v nslookup >/dev/null || {{ echo verify_image has no nslookup; exit {NOT_THERE}; }}; "
+        f"domain={target.facts.domain}; while read -r key values; do for v in $values; do case $key:$v in "
+        'search:svc.*) own=${own:-${v#svc.}};; nameserver:*) servers="$servers $v";; esac; done; '
+        "done </etc/resolv.conf; name=kubernetes.default.svc.${own:-$domain}; "
+        f"end=$(($(date +%s) + {scaled_int(_ANSWER_SECONDS)})); "
+        # The nslookup of busybox before 1.29 has no options.
+        'until a=$(nslookup ${name%.}. 2>&1); case $a in *Name:*) exit 0;; esac; [ "$(date +%s)" -ge $end ]; '
+        "do sleep 0.5; done; "
+        f'echo "DNS server$servers does not resolve $name in {limit_text(_ANSWER_SECONDS)}:" '
+        '$(echo "$a" | tail -n 1 | sed "s/^[;*]* //"); exit 1'
+    )
+
+
+# The DNS server that pods on this node get, a node-local cache for example, resolves the name of the API's Service.
+DNS_ANSWERS = ShellCheck("dns-answers", "node", _dns_answers, group="dns", full=False)
+
 CHECKS = (
+    DNS_ANSWERS,
     # The name of a Service of type ExternalName resolves like its external name.
     ShellCheck(
         "external-name",

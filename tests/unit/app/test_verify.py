@@ -100,7 +100,7 @@ def test_a_node_that_is_not_ready_fails_and_the_others_are_verified(live: FakeSe
     error = use_case.error(done)
     assert error is not None
     assert error.exit_code == 4
-    assert error.message == naming("w1: exec-answers:", "not Ready", "runtime is down")
+    assert error.message == naming("w1: pod-life:", "not Ready", "runtime is down")
 
 
 def test_many_nodes_are_verified_in_batches(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -259,6 +259,8 @@ def test_the_envelope_has_every_check_of_every_node() -> None:
         "pod-life",
         "reached-from-old-node",
         "reaches-old-node",
+        "dns-answers",
+        *(f"dual-stack-{name}" for name in ("address", "reached", "reaches", "service")),
         "service-answers",
     }
     assert set(first["checks"][0]) == {"check", "group", "outcome", "reason", "seconds"}

@@ -12,7 +12,8 @@ from tests.messages import naming
 OWN, PEER = Peer("n1", "10.244.1.2"), Peer("w1", "10.244.0.2")
 TARGET = CheckTarget(OWN, "10.96.0.99", (PEER,))
 ALONE = CheckTarget(OWN, "10.96.0.99")
-NODE, ITS_PEER = checks.lines(checks.checks(), "node"), checks.lines(checks.checks(), "peer")
+BASIC = checks.choose_checks(["join"], ["dns", "dual-stack"])
+NODE, ITS_PEER = checks.lines(BASIC, "node"), checks.lines(BASIC, "peer")
 
 
 def failures(of: tuple[ShellCheck, ...], printed: str, target: CheckTarget = TARGET) -> list[str]:
@@ -73,7 +74,15 @@ def test_a_whole_body_satisfies_a_fetch() -> None:
 
 def test_smoke_tests_are_a_subset_of_all_checks() -> None:
     quick = {check.name for check in checks.checks()}
-    assert quick == {"exec-answers", "logs-answer", "reached-from-old-node", "reaches-old-node", "service-answers"}
+    assert quick == {
+        "exec-answers",
+        "logs-answer",
+        "reached-from-old-node",
+        "reaches-old-node",
+        "service-answers",
+        "dns-answers",
+        *(f"dual-stack-{name}" for name in ("address", "reached", "reaches", "service")),
+    }
     assert quick < {check.name for check in checks.checks(full=True)}
 
 
@@ -81,7 +90,7 @@ def test_checks_are_chosen_by_name_by_group_and_as_those_of_a_join() -> None:
     assert [check.name for check in checks.choose_checks(["volumes"])] == ["volumes"]
     assert {check.group for check in checks.choose_checks(["services", "dns"])} == {"services", "dns"}
     assert checks.choose_checks(["join"]) == checks.checks()
-    assert {check.name for check in checks.choose_checks(["join"], ["access"])} == {
+    assert {check.name for check in checks.choose_checks(["join"], ["access", "dns", "dual-stack"])} == {
         "reached-from-old-node",
         "reaches-old-node",
         "service-answers",

@@ -1,0 +1,116 @@
+"""Find out whose fault a failed smoke test of DNS or of the second IP family is.
+
+A cluster runs without either of them, so such a check fails a node only if it passes on other nodes.
+"""
+
+from __future__ import annotations
+
+from itertools import combinations
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.gateways.parallel import Threads
+from scaler.verify.checks import dual_stack
+from scaler.verify.checks.services import DNS_ANSWERS
+from scaler.verify.peers import PEERS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from scaler.model.state import Node
+    from scaler.model.verification import NodeResult, Result
+    from scaler.verify.checks import ShellCheck
+    from scaler.verify.verification import Verification
+
+CHECKS = frozenset(check.name for check in (DNS_ANSWERS, *dual_stack.CHECKS))
+_BETWEEN_NODES = (dual_stack.REACHED, dual_stack.REACHES)
+# Each check holds a connection to the API server.
+_AT_ONCE = 48
+
+
+def recheck(verification: Verification, results: Sequence[NodeResult], old: Sequence[Node]) -> list[NodeResult]:
+    """Repeat the failed CHECKS, and run them on ``old`` nodes; a check that fails there too becomes ``not run``."""
+    by_node = {result.node: result for result in results}
+    doubted = [each.node for each in results if each.failed and all(x.check in CHECKS for x in each.failed)]
+    if not doubted:
+        return list(results)
+    sound = [result.node for result in results if not result.failed][:PEERS]
+    others = [node.name for node in old[: 2 * PEERS]]
+    running = verification.start([*doubted, *sound], others, every_peer=True)
+    witnesses = [name for name in (*others, *sound) if name in running]
+    comparison = _Comparison(verification, {name: by_node[name] for name in doubted})
+    comparison.judge_dns(witnesses)
+    dual = [name for name in witnesses if running[name].second_ip][: PEERS + 1]
+    comparison.judge_second_family(dual, {node.name for node in old if _is_dual_stack(node)})
+    return list((by_node | comparison.results).values())
+
+
+class _Comparison:
+    """The ``results`` of the nodes in doubt; witnesses are other nodes that run a test pod."""
+
+    def __init__(self, verification: Verification, results: dict[str, NodeResult]) -> None:
+        self._verification, self.results = verification, results
+
+    def judge_dns(self, witnesses: Sequence[str]) -> None:
+        """Decide whether DNS fails only on the nodes in doubt."""
+        if names := self._failing(DNS_ANSWERS):
+            passed = self._run((DNS_ANSWERS, name, name) for name in (*witnesses, *names))
+            # One witness of many is not enough: a DNS pod on a node with a broken network answers that node alone.
+            working = sum((DNS_ANSWERS, name) in passed for name in witnesses)
+            self._settle(DNS_ANSWERS, passed, works_elsewhere=working > 0 and 2 * working >= len(witnesses))
+
+    def judge_second_family(self, witnesses: Sequence[str], dual_stack_nodes: set[str]) -> None:
+        """Decide whether the second family fails only on the nodes in doubt: between pods, then through the Service."""
+        service = dual_stack.SERVICE
+        repeated = [(x, name, peer) for x in _BETWEEN_NODES for name in self._failing(x) for peer in witnesses]
+        if len(witnesses) == 1:
+            evidence = [(service, witnesses[0], witnesses[0])]
+        else:
+            evidence = [(dual_stack.REACHES, *pair) for pair in combinations(witnesses, 2)]
+        passed = self._run([*evidence, *repeated] if repeated else [])
+        works = any(name in witnesses for _, name in passed) or (
+            len(witnesses) == 1 and witnesses[0] in dual_stack_nodes
+        )
+        cut_off = {name for x in _BETWEEN_NODES for name in self._failing(x) if (x, name) not in passed}
+        for check in _BETWEEN_NODES:
+            self._settle(check, passed, works_elsewhere=works)
+        if names := [name for name in self._failing(service) if name not in cut_off]:
+            # The Service also leads to the pods on faulty nodes, until these pods are deleted.
+            self._verification.delete_pods(sorted(cut_off))
+            passed = self._run((service, name, name) for name in (*witnesses, *names))
+            works = any(name in witnesses for _, name in passed)
+        self._settle(service, passed, works_elsewhere=works)
+
+    def _failing(self, check: ShellCheck) -> list[str]:
+        return [name for name, result in self.results.items() if any(x.check == check.name for x in result.failed)]
+
+    def _run(self, runs: Iterable[tuple[ShellCheck, str, str]]) -> dict[tuple[ShellCheck, str], Result]:
+        """Run each check of a node with a peer, all at once; return the results that passed, by check and node."""
+
+        def run(check: ShellCheck, name: str, peer: str) -> Result | None:
+            try:
+                return self._verification.run_line(check, name, peer)
+            except ScalerError:
+                return None
+
+        with Threads(_AT_ONCE) as pool:
+            started = [(each[:2], pool.submit(run, *each)) for each in runs]
+            return {key: x for key, future in started if (x := future.result()) and x.outcome == "passed"}
+
+    def _settle(
+        self, check: ShellCheck, passed: Mapping[tuple[ShellCheck, str], Result], *, works_elsewhere: bool
+    ) -> None:
+        for name in self._failing(check):
+            result = self.results[name]
+            if (check, name) in passed:
+                self.results[name] = result.with_checks([passed[check, name]])
+            elif not works_elsewhere:
+                failed = next(each for each in result.failed if each.check == check.name)
+                why = f"{failed.reason}, and other nodes do not pass this check either"
+                self.results[name] = result.with_checks(
+                    [failed.model_copy(update={"outcome": "not run", "reason": why})]
+                )
+
+
+def _is_dual_stack(node: Node) -> bool:
+    return len({":" in each.address for each in node.status.addresses if each.type == "InternalIP"}) > 1

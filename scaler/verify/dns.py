@@ -1,0 +1,137 @@
+"""Read the cluster's DNS before the smoke tests: its Service, and the node-local cache on each new node."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.drivers.cni import daemonset
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import ForbiddenError, nodes, resources
+from scaler.gateways.timeouts import limit_text
+from scaler.model.pods import Pod
+from scaler.model.state import STARTUP_TAINT
+from scaler.plan.drain.scheduling import tolerates
+from scaler.verify.checks import NO_DNS, is_ready
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.clock import Clock
+    from scaler.gateways.kube import JsonObject, Kube
+    from scaler.model.state import Node
+
+# A new node pulls the image of the cache first.
+CACHE_SECONDS = 120.0
+_SYSTEM = "kube-system"
+_PORT = 53
+_CACHE = re.compile(r"local-?dns|dns-(node-)?cache")
+
+
+class DnsCache(NamedTuple):
+    """The state of a node's cache, as a message.
+
+    A ``faulty`` cache fails the node. If it is ``excused``, it is missing by no fault of the node.
+    """
+
+    message: str
+    faulty: bool = False
+    excused: bool = False
+
+
+def is_service(service: JsonObject) -> bool:
+    """Return whether a Service is the cluster's DNS, whichever address the pods query."""
+    meta = service["metadata"]
+    serves = meta.get("namespace") == _SYSTEM and any(x["port"] == _PORT for x in service["spec"].get("ports", ()))
+    return serves or not {meta["name"], meta.get("labels", {}).get("k8s-app")}.isdisjoint({"kube-dns", "coredns"})
+
+
+def why_unavailable(kube: Kube) -> str:
+    """Return why no pod of the cluster can resolve names; empty if the API shows no reason."""
+    try:
+        found = [each["metadata"] for each in kube.get(resources.SERVICES, namespace=_SYSTEM) if is_service(each)]
+        if not found:
+            return "" if any(map(is_service, _list(kube, resources.SERVICES))) else NO_DNS.what
+        names = {meta["name"] for meta in found}
+        endpoints = [x for x in kube.get(resources.ENDPOINTS, namespace=_SYSTEM) if x["metadata"]["name"] in names]
+    except ForbiddenError:
+        return ""
+    ready = any(subset.get("addresses") for each in endpoints for subset in each.get("subsets") or ())
+    return "" if ready or not endpoints else f"the DNS Service {_SYSTEM}/{min(names)} has no Ready pod"
+
+
+def wait_for_caches(kube: Kube, clock: Clock, names: Sequence[str]) -> dict[str, DnsCache]:
+    """Wait until the cache is Ready on each of ``names`` that gets one; return nothing if the cluster has no cache."""
+    try:
+        caches = [each for each in _list(kube, resources.DAEMON_SETS) if _is_cache(each)]
+        states: dict[str, DnsCache] = {}
+        expected: dict[str, JsonObject] = {}
+        for node in nodes(kube, names) if caches else ():
+            if cache := next((each for each in caches if not _kept_off(each, node)), None):
+                expected[node.name] = cache
+            else:
+                states[node.name] = max(filter(None, (_kept_off(x, node) for x in caches)), key=lambda x: x.excused)
+        # A cache that starts on no old node will not start on a new one.
+        starting = [name for name, cache in expected.items() if not _is_down(cache, len(expected))]
+
+        def pending() -> list[str]:
+            starting[:] = [name for name in starting if not any(map(is_ready, _pods(kube, expected[name], name)))]
+            return starting
+
+        wait_while(clock, pending, timeout=CACHE_SECONDS, every=0.5)
+        return states | {name: _read_state(kube, cache, name) for name, cache in expected.items()}
+    except ForbiddenError:
+        return {}
+
+
+def _list(kube: Kube, resource: resources.Resource) -> list[JsonObject]:
+    """Return the objects of all namespaces, or of kube-system if the kubeconfig may list no more."""
+    try:
+        return kube.get(resource)
+    except ForbiddenError:
+        return kube.get(resource, namespace=_SYSTEM)
+
+
+def _is_cache(manifest: JsonObject) -> bool:
+    spec = manifest.get("spec", {}).get("template", {}).get("spec", {})
+    containers = spec.get("containers", ())
+    key = "containerPort" if spec.get("hostNetwork") else "hostPort"
+    listens = any(port.get(key) == _PORT for each in containers for port in each.get("ports", ()))
+    return listens or any(map(_CACHE.search, (manifest["metadata"]["name"], *(x.get("image", "") for x in containers))))
+
+
+def _is_down(cache: JsonObject, new_nodes: int) -> bool:
+    status = cache.get("status", {})
+    return not status.get("numberReady") and status.get("desiredNumberScheduled", 0) > new_nodes
+
+
+def _kept_off(cache: JsonObject, node: Node) -> DnsCache | None:
+    """Return why the DaemonSet creates no pod for ``node``."""
+    pod = Pod.model_validate({"metadata": cache["metadata"], "spec": cache["spec"]["template"]["spec"]})
+    what, affinity = f"the DNS cache, DaemonSet {pod.key},", pod.spec.affinity.nodes
+    # Many clusters keep the cache off their masters, like all workloads.
+    if not pod.spec.node_selector.items() <= node.metadata.labels.items() or (affinity and not affinity.selects(node)):
+        return DnsCache(f"{what} does not select the node's labels", excused=node.is_master)
+    # Every DaemonSet tolerates a cordon, and Kubernetes removes its other taints from a healthy node.
+    keys = [x.key for x in node.spec.taints if not (tolerates(pod, x) or x.key.startswith("node.kubernetes.io/"))]
+    excused = node.is_master or keys == [STARTUP_TAINT]
+    return DnsCache(f"{what} does not tolerate the taint {', '.join(keys)}", excused=excused) if keys else None
+
+
+def _pods(kube: Kube, cache: JsonObject, node: str) -> list[JsonObject]:
+    meta = cache["metadata"]
+    found = kube.get(resources.PODS, namespace=meta["namespace"], fields=f"spec.nodeName={node}")
+    return [pod for pod in found if any(x["name"] == meta["name"] for x in pod["metadata"].get("ownerReferences", ()))]
+
+
+def _read_state(kube: Kube, cache: JsonObject, node: str) -> DnsCache:
+    name, namespace = cache["metadata"]["name"], cache["metadata"]["namespace"]
+    if ready := next(filter(is_ready, _pods(kube, cache, node)), None):
+        return DnsCache(f"the node's DNS cache is pod {namespace}/{ready['metadata']['name']}")
+    current = (x for x in kube.get(resources.DAEMON_SETS, namespace=namespace) if x["metadata"]["name"] == name)
+    status = next(current, cache).get("status", {})
+    why = daemonset.why_not_ready(kube, daemonset.DaemonSet(name, namespace, "", {}, ready=1), node)
+    see = f"see scaler kubectl -- -n {namespace} describe daemonset {name}"
+    if not status.get("numberReady"):
+        return DnsCache(f"the DNS cache is Ready on no node: {why}; {see}", excused=True)
+    return DnsCache(f"the DNS cache did not start in {limit_text(CACHE_SECONDS)}: {why}; {see}", faulty=bool(why))
