@@ -11,6 +11,7 @@ from scaler import preflight
 from scaler.app import addresses, host_checks
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
+from scaler.facts.routes import site_routes
 from scaler.gateways.local.elf import glibc_needed
 from scaler.gateways.ssh import on_each
 from scaler.install.binaries import worker_binaries
@@ -18,7 +19,7 @@ from scaler.install.reference import binaries
 from scaler.install.workers import node_ca
 from scaler.model import versions
 from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import Finding, NewHost, probe
+from scaler.preflight import Finding, NewHost, probe, routes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -31,6 +32,9 @@ if TYPE_CHECKING:
 
     Group = Literal["workers", "masters", "etcd"]
 
+# So many workers, and as many masters, show which routes the running nodes have.
+_SAMPLE = 2
+
 
 def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
     """Return the ``errors`` of hosts as findings of the check "system"."""
@@ -40,7 +44,7 @@ def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
 # Checks whose findings are ignored on a host that already runs components of the cluster.
 IGNORED_ON_RUNNING_HOSTS = frozenset(
     {"leftovers", "ports", "routes", "network", "proxy", "units", "model", "images", "firewall", "reboot"}
-    | {"balancer", "container", "firewalld", "ufw", "network_manager"}
+    | {"balancer", "container", "firewalld", "ufw", "network_manager", "ipv6"}
 )
 
 
@@ -74,7 +78,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
             findings.append(Finding(check=result.kind, host=host.name, message=result.message, remedy=result.hint))
         else:
             probed[host.name] = result
-    seen = existing()
+    seen, of_site = existing(), _site_routes(session, state, probed)
     digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
 
     def recheck(subject: NewHost, checks: Collection[str]) -> list[Finding]:
@@ -87,12 +91,23 @@ def inspect(  # noqa: PLR0913 - all but three are named
             others = tuple((o, probed[o.name].facts) for o in hosts if o.name in probed and o.name != host.name)
             facts, clock = probed[host.name]
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
-            subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model))
+            subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model), of_site)
             found = preflight.examine(subject, prepare=session.may_prepare)
             if checks := {finding.check for finding in found if finding.preparation}:
                 session.rechecks[host.name] = partial(recheck, subject, {*checks, "reboot"})
             findings += found
     return findings
+
+
+def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, probe.Probed]) -> dict[str, str]:
+    """Return a Ready node for each route that is not of Kubernetes; nodes are read only if a new host has an overlap."""
+    cluster, ready = session.cluster, {node.name for node in state.nodes if node.ready}
+    if not any(any(routes.overlapping(probed[name].facts.routes, cluster.settings)) for name in probed.keys() - ready):
+        return {}
+    groups = ([host for host in group if host.name in ready] for group in (cluster.masters, cluster.workers))
+    of_nodes = {each.address for node in state.nodes for each in node.status.addresses}
+    found = on_each([x for group in groups for x in group[:_SAMPLE]], lambda x: site_routes(session.ssh, x, of_nodes))
+    return {route: name for name, own in found.items() if not isinstance(own, ScalerError) for route in own}
 
 
 def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerModel | None) -> bytes:

@@ -224,7 +224,7 @@ def _read_facts(
     settings = session.cluster.settings
     facts = read(domain=settings.cluster_domain, dns_ip=settings.cluster_dns)
     if cni.driver_for(settings.cni).needs_pod_cidr:
-        own = {name: (node.spec.pod_cidr,) for name, node in existing.items() if node.spec.pod_cidr}
+        own = {name: node.spec.pod_cidrs for name, node in existing.items()}
         return facts._replace(pod_networks=own)
     # Use the address pools of the network itself, which may differ from the inventory.
     return facts._replace(pod_networks=dict.fromkeys(existing, networks.network(session).cidrs))

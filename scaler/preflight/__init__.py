@@ -37,6 +37,7 @@ class NewHost(NamedTuple):
     """The host to check, and what it is compared with; ``existing`` is how the existing nodes forward Services.
 
     ``glibc`` has the oldest glibc with which each component from the store, or program of the model, starts.
+    ``site_routes`` has routes of running nodes that are not those of Kubernetes, each with a node that has it.
     """
 
     host: Host
@@ -51,6 +52,7 @@ class NewHost(NamedTuple):
     existing: ExistingProxy = ExistingProxy()
     model: WorkerModel | None = None
     glibc: Mapping[str, str] = {}
+    site_routes: Mapping[str, str] = {}
 
     @property
     def gets_own_files(self) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
-from scaler.model.endpoints import routable_ipv6
 from scaler.model.preparation import Preparation
 from scaler.plan import skew
 from scaler.preflight import Check, NewHost, Violation
@@ -64,9 +63,6 @@ def _check_model(subject: NewHost) -> Iterator[Violation]:
             f"its host name is {facts.hostname}, and this cluster's kubelets register with their host name",
             f"hostnamectl set-hostname {host.name}, or add it as {facts.hostname.lower()}",
         )
-    link = facts.link_of(host.address)
-    if link and model.uses("node_ip6") and not routable_ipv6(link.addresses):
-        yield Violation(f"{link.name} has no IPv6 address, and {model.reference} is dual-stack", "give it one")
 
 
 def _check_skew(subject: NewHost) -> Iterator[Violation]:

@@ -22,7 +22,7 @@ _OWN_TUNNELS = {"calico": {"vxlan": "4789/udp"}, "cilium": {"wireguard": "51871/
 
 def _check_firewall(subject: NewHost) -> Iterator[Violation]:
     """Check that the host's own packet filter lets pods talk to each other, and API servers to the kubelet."""
-    firewall, pods = subject.facts.firewall, subject.cluster.settings.pod_cidr
+    firewall, pods = subject.facts.firewall, " and ".join(subject.cluster.settings.pod_networks)
     yield from _iptables(subject)
     for chain, has_rules in firewall.dropping.items():
         yield Violation(
@@ -34,7 +34,7 @@ def _check_firewall(subject: NewHost) -> Iterator[Violation]:
 
 def _iptables(subject: NewHost) -> Iterator[Violation]:
     settings, host, model = subject.cluster.settings, subject.host, subject.model
-    link, pods = subject.facts.link_of(host.address), settings.pod_cidr
+    link, pods = subject.facts.link_of(host.address), settings.pod_networks[0]
     if link is None or ":" in host.address:
         return
     masters = [master for master in subject.cluster.masters if master.name != host.name]
@@ -147,7 +147,7 @@ def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequ
     # With the backend iptables, the rules of a network's daemon come before those of firewalld.
     overruled = not firewalld.nftables and settings.cni != "routed"
     trusts_interfaces = any(zone.accepts and zone.interfaces for zone in firewalld.permanent)
-    for pods in network.cidrs or (settings.pod_cidr,):
+    for pods in network.cidrs or settings.pod_networks:
         if zone := next((zone for zone in firewalld.zones_of(pods, interface) if not zone.accepts), None):
             yield _violation(
                 f"firewalld's zone {zone.name} rejects the packets of pods ({pods})",

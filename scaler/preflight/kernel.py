@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from scaler.model import versions
 from scaler.model.preparation import Preparation
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, NewHost, Violation, resolv_conf
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -42,8 +42,13 @@ def _check_kernel(subject: NewHost) -> Iterator[Violation]:
             yield Violation(f"sysctl {name} is not there", "mount /proc/sys, or use a whole machine")
         if facts.sysctls.get(name) == "read-only":
             yield Violation(f"sysctl {name} cannot be written", "make /proc/sys writable, or use a whole machine")
-    if not facts.resolv_conf:
-        yield Violation("/etc/resolv.conf is missing; pods could not start", "create it")
+    path = resolv_conf.required_file(subject.cluster, subject.host, subject.model)
+    if path and not (facts.resolv_conf if path == resolv_conf.DEFAULT else path in facts.files):
+        resolved = "install systemd-resolved, and run there: systemctl enable --now systemd-resolved"
+        yield Violation(
+            f"{path} is missing, the kubelet's resolvConf; pods could not start",
+            resolved if "/run/systemd/resolve/" in path else "create it",
+        )
 
 
 def _not_loaded(subject: NewHost, module: str, effect: str) -> Iterator[Violation]:

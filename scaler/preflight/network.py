@@ -47,21 +47,22 @@ def _check_network(subject: NewHost) -> Iterator[Violation]:
 def _pools(subject: NewHost) -> Iterator[Violation]:
     """Warn where pods may get addresses that are in use; the check ``routes`` refuses routes inside pod_cidr."""
     settings, cidrs = subject.cluster.settings, subject.network.cidrs
-    for cidr in overlapping(cidrs, settings.service_cidr):
+    for cidr in (cidr for services in settings.service_networks for cidr in overlapping(cidrs, services)):
         yield Violation(
             f"the network's pods {cidr} overlap service_cidr {settings.service_cidr}",
             "renumber one of them",
             warning=True,
         )
-    own = {*overlapping(cidrs, settings.pod_cidr)}
     for cidr in cidrs:
-        if cidr not in own:
+        # The inventory of a dual-stack cluster may have only the IPv4 network.
+        of_family = [pods for pods in settings.pod_networks if (":" in pods) == (":" in cidr)]
+        if of_family and not overlapping(of_family, cidr):
             yield Violation(
                 f"the network's pods are {cidr}, outside pod_cidr {settings.pod_cidr}, which kube-proxy goes by",
                 "correct pod_cidr",
                 warning=True,
             )
-        if subject.ours or cidr == settings.pod_cidr:
+        if subject.ours or cidr in settings.pod_networks:
             continue
         for route in subject.facts.routes:
             if "/" in route and cidr in overlapping([cidr], route) and ipaddress.ip_network(route).prefixlen:

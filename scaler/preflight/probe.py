@@ -14,7 +14,7 @@ from scaler.gateways.ssh import host_script
 from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
 from scaler.model.runtime import proxy_environment
-from scaler.preflight import cni_plugins, components, disk, kernel, runtime
+from scaler.preflight import cni_plugins, components, disk, kernel, resolv_conf, runtime
 from scaler.preflight.leftovers import OF_WORKERS
 
 if TYPE_CHECKING:
@@ -68,7 +68,12 @@ def request(
         "endpoints": endpoints,
         "ca_file": "/etc/kubernetes/pki/ca.crt",
         "ca": base64.b64encode(ca).decode(),
-        "files": [runtime.RUNC_PROFILE, *cni_plugins.files(cluster), *(model.packages if model else ())],
+        "files": [
+            runtime.RUNC_PROFILE,
+            resolv_conf.required_file(cluster, host, model),
+            *cni_plugins.files(cluster),
+            *(model.packages if model else ()),
+        ],
         "modules": MODULES,
         "programs": PROGRAMS,
         "units": UNITS,
@@ -90,7 +95,7 @@ def _proxy(settings: Settings, host: Host) -> dict[str, str]:
     return proxy_environment(
         settings.containerd_proxy,
         settings.containerd_no_proxy,
-        networks=[host.address, settings.pod_cidr, settings.service_cidr],
+        networks=[host.address, *settings.pod_networks, *settings.service_networks],
         domain=settings.cluster_domain,
         endpoint=settings.api_endpoint,
     )

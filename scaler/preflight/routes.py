@@ -17,11 +17,16 @@ _NETWORK = "check routes and firewalls from there"
 
 
 def _check_routes(subject: NewHost) -> Iterator[Violation]:
-    """Check that no route of the host overlaps the pod network or the Service network."""
+    """Check that no route of the host overlaps the pod network or the Service network, unless nodes have it too."""
     if subject.ours:
         return
+    pod_cidrs = {cidr for node in subject.state.nodes for cidr in node.spec.pod_cidrs}
     for text, network in overlapping(subject.facts.routes, subject.cluster.settings):
-        yield Violation(f"its route {text} overlaps the {network}", "remove the route, or renumber")
+        node = "" if text in pod_cidrs else subject.site_routes.get(text)
+        shared = f", as on node {node}: addresses in that route may be unreachable" if node else ""
+        yield Violation(
+            f"its route {text} overlaps the {network}{shared}", "remove the route, or renumber", warning=bool(node)
+        )
 
 
 def overlapping(routes: Iterable[str], settings: Settings) -> Iterator[tuple[str, str]]:
@@ -29,7 +34,8 @@ def overlapping(routes: Iterable[str], settings: Settings) -> Iterator[tuple[str
 
     A wider route does no harm: the routes to pods are more specific.
     """
-    for what, cidr in (("pod", settings.pod_cidr), ("Service", settings.service_cidr)):
+    kinds = dict.fromkeys(settings.pod_networks, "pod") | dict.fromkeys(settings.service_networks, "Service")
+    for cidr, what in kinds.items():
         network = ipaddress.ip_network(cidr)
         for text in routes:
             route = _network(text)

@@ -41,7 +41,7 @@ class _Own(NamedTuple):
         """Return whether ``value`` agrees; a flag that is repeated has its last value."""
         text = str(value[-1] if isinstance(value, list) and value else value).lower()
         given = [each.strip() for each in text.split(",")] if self.in_list else [text]
-        return any(str(own).lower() in given for own in self.values)
+        return any(set(str(own).lower().split(",")) <= set(given) for own in self.values)
 
 
 def _check(subject: NewHost) -> Iterator[Violation]:
@@ -109,7 +109,7 @@ def _of_node(subject: NewHost) -> dict[str, dict[str, _Own]]:
     mode = {"mode": _Own((settings.kube_proxy_mode,), "kube_proxy_mode")} if settings.kube_proxy_mode else {}
     return {
         "kubelet_extra_args": {
-            "node-ip": _Own((host.address,), "node_ip for the host"),
+            "node-ip": _Own((host.address,), "node_ip for the host", in_list=settings.dual_stack),
             "hostname-override": name,
             "config": _Own((f"{_KUBELET}/config.yaml",), "its fields in kubelet_config"),
             "kubeconfig": _Own(tuple(KUBELET_KUBECONFIGS.values())),
@@ -136,6 +136,12 @@ def _of_master(subject: NewHost) -> dict[str, dict[str, _Own]]:
         "cluster-cidr": _Own((settings.pod_cidr,), "pod_cidr", in_list=True),
         "node-cidr-mask-size": _Own((settings.pod_cidr_node_mask, None), "pod_cidr_node_mask"),
     }
+    if settings.dual_stack:
+        pod_cidrs |= {
+            "node-cidr-mask-size": _Own((None,), "pod_cidr_node_mask"),
+            "node-cidr-mask-size-ipv4": pod_cidrs["node-cidr-mask-size"],
+            "node-cidr-mask-size-ipv6": _Own((settings.pod_cidr_node_mask_ipv6, None), "pod_cidr_node_mask_ipv6"),
+        }
     return {
         "kube_apiserver_extra_args": {
             "advertise-address": _Own((address, None), "node_ip for the host"),

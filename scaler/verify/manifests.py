@@ -109,8 +109,8 @@ def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, *
     }
     result = _merge_patch(_merge_patch(own, place.site.container), more)
     for probe in {"startupProbe", "readinessProbe", "livenessProbe"} & more.keys():
-        # The kubelet's default is 1 s.
-        result[probe] = {"timeoutSeconds": scaled_int(1), **result[probe]}
+        # The kubelet's default of 1 s is too short for an exec probe through Docker on a busy host.
+        result[probe] = {"timeoutSeconds": scaled_int(5), **result[probe]}
     if _TMP in script:
         result["volumeMounts"] = [*result.get("volumeMounts", ()), {"name": f"tmp-{name}", "mountPath": _TMP}]
     return result

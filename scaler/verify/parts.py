@@ -158,7 +158,7 @@ def _late_startup(place: PodPlace, kind: str) -> JsonObject:
         until_terminated(f"sleep {_LATE_SECONDS}; {_pass_probe(kind, port)}", status=TERMINATED),
         startupProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": scaled_int(60)},
         # It would kill the container within a second if the startup probe did not delay it.
-        livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1, "timeoutSeconds": scaled_int(5)},
+        livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1},
     )
 
 

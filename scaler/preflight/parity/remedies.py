@@ -30,6 +30,8 @@ _IN_SECTION = re.compile(
 # Flags that only these variables may set.
 _VARIABLES = {"service-cluster-ip-range": "service_cidr", "cluster-cidr": "pod_cidr"}
 _VARIABLES |= {"node-cidr-mask-size": "pod_cidr_node_mask"}
+_DUAL_STACK = _VARIABLES | {"node-cidr-mask-size-ipv4": "pod_cidr_node_mask"}
+_DUAL_STACK |= {"node-cidr-mask-size-ipv6": "pod_cidr_node_mask_ipv6"}
 
 
 @dataclass
@@ -90,6 +92,8 @@ class Remedies:
         elif name == setting:
             entries = self._variables.setdefault(host, {}).setdefault(f"{role}_environment", [])
             entries[:] = dict.fromkeys([*entries, f"{name}={as_text(value)}"])
+        elif name in _DUAL_STACK and value and self.cluster.settings.dual_stack:
+            self._variables.setdefault(host, {})[_DUAL_STACK[name]] = _as_field(value)
         elif name in _VARIABLES and value and "," not in as_text(value):
             self._variables.setdefault(host, {})[_VARIABLES[name]] = _as_field(value)
         elif component != ETCD:

@@ -82,6 +82,11 @@ SAYS_2 = cluster(settings=settings(kubernetes_version="1.31.2", containerd_versi
 OLD_RUNC = cluster(settings=settings(**{**STORE, "containerd_version": "1.6.20", "runc_version": "0.1.1"}))
 STORE_TOO_NEW = cluster(settings=settings(**STORE))
 CALICO = cluster(settings=settings(cni="calico"))
+DUAL = cluster(
+    settings=settings(
+        kubernetes_version="1.23.6", pod_cidr="10.244.0.0/16,fd00:244::/56", service_cidr="10.96.0.0/16,fd00:96::/112"
+    )
+)
 TRUSTED = {"name": "trusted", "accepts": True, "sources": ["192.0.2.0/24"]}
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("disk", space(free=70 << 30, size=500 << 30), "has 14% of its space free"),
@@ -136,6 +141,10 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("reach", {"reach": GONE}, "cannot reach the API through 192.0.2.10:6443: refused"),
     ("reach", {"reach": NO_MASTER}, "cannot reach any master directly"),
     ("routes", {"routes": ("10.244.7.0/24",)}, "overlaps the pod network"),
+    ("ipv6", {"cluster": DUAL}, "IPv6 is disabled"),
+    ("ipv6", {"cluster": DUAL, "addresses": (N1.address, "::1", "fe80::1")}, "has no IPv6 address"),
+    ("routes", {"cluster": DUAL, "routes": ("fd00:244:0:7::/64",)}, "pod network fd00:244::/56"),
+    ("routes", {"cluster": DUAL, "routes": ("fd00:96::a",)}, "Service network fd00:96::/112"),
     ("routes", {"routes": ("10.244.0.0/16",)}, "overlaps the pod network"),
     ("routes", {"routes": ("10.96.0.10",)}, "overlaps the Service network"),
     ("runtime", {"containerd": ""}, "containerd is not installed"),

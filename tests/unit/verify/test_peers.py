@@ -22,6 +22,7 @@ def fakes(tmp_path: Path) -> Fakes:
     for name in ("m1", "old1", "old2", "old3", "old4"):
         cluster.kube.add_node(name, address="10.0.0.1" if name == "old1" else "")
     cluster.kube.add_node("n9", unschedulable=True)
+    cluster.kube.add_dns()
     return cluster
 
 

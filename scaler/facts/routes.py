@@ -1,0 +1,24 @@
+"""Read the routes that a running node has apart from those of Kubernetes."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+_OF_PODS = re.compile(r" dev (cni|cbr|veth|kube-|cali|tunl|vxlan|wireguard|flannel|cilium|lxc|weave)| proto bird\b")
+
+
+def site_routes(ssh: Ssh, host: Host, node_addresses: Collection[str]) -> set[str]:
+    """Return the destinations, in both families, that lead neither to another node nor to an interface of pods."""
+    lines = ssh.run(host, ["ip", "route", "show", "table", "all"], timeout=10).out.splitlines()
+    return {
+        line.split()[0]
+        for line in filter(str.strip, lines)
+        if not (_OF_PODS.search(line) or any(hop in node_addresses for hop in re.findall(r" via (\S+)", line)))
+    }
