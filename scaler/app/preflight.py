@@ -100,7 +100,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
 
 
 def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, probe.Probed]) -> dict[str, str]:
-    """Return a Ready node for each route that is not of Kubernetes; nodes are read only if a new host has an overlap."""
+    """Return a Ready node for each route that is not of Kubernetes; read nodes only if a new host has an overlap."""
     cluster, ready = session.cluster, {node.name for node in state.nodes if node.ready}
     if not any(any(routes.overlapping(probed[name].facts.routes, cluster.settings)) for name in probed.keys() - ready):
         return {}

@@ -140,3 +140,15 @@ def test_session_affinity_fails_if_one_client_reaches_two_pods() -> None:
     other = "nc() { echo x >> $F; echo main-$(($(wc -l < $F) % 2)); }\nF=$(mktemp)\n"
     for how, status in ((same, 0), (other, 1)):
         assert subprocess.run(["sh", "-c", f"{how}{line}"], capture_output=True, check=False).returncode == status
+
+
+@pytest.mark.parametrize(
+    ("answer", "status"),
+    [("Name:\tkubernetes\nAddress: 10.96.0.1", 0), ("Name: kubernetes\nAddress 1: 10.96.0.1", 0), ("** SERVFAIL", 1)],
+)
+def test_dns_answers_only_if_the_name_is_resolved(answer: str, status: int) -> None:
+    (check,) = checks.lines(checks.choose_checks(["dns-answers"]), "node")
+    line = str(check.line(TARGET._replace(facts=ClusterFeatures(dns="kube-dns")))).replace("+ 10)", "+ 0)")
+    nslookup = f"nslookup() {{ echo 'Server: 169.254.20.10\nAddress: 169.254.20.10:53\n\n{answer}'; }}\n"
+    done = subprocess.run(["sh", "-c", nslookup + line], capture_output=True, text=True, check=False)
+    assert (done.returncode, "SERVFAIL" in done.stdout) == (status, bool(status))
