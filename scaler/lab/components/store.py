@@ -14,7 +14,7 @@ from scaler.gateways.local import releases
 from scaler.gateways.local.process import ProcessError, run
 from scaler.lab import images
 from scaler.lab.apt import RELEASE, private_apt
-from scaler.lab.components import COMPONENTS, LabComponent, debian, go_modules
+from scaler.lab.components import COMPONENTS, LabComponent, conda, debian, go_modules
 from scaler.lab.leaf import is_complete, publish
 from scaler.lab.networks import calico, flannel
 
@@ -85,9 +85,12 @@ def _fill(
         "its releases": partial(
             releases.fetch, component.name, version, architecture, component.files(version), into, progress=progress
         ),
+        "conda-forge": partial(conda.take, version, cache, into, progress=progress),
         "its Go modules": partial(go_modules.build, component, version, cache, into, progress=progress),
         "Debian": partial(debian.take, component.name, version, cache, into, progress=progress),
     }
+    if (component.name, version) not in conda.BUILDS:
+        del sources["conda-forge"]
     reasons = []
     for source, take in sources.items():
         try:
