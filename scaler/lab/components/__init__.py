@@ -137,6 +137,7 @@ COMPONENTS = (
     LabComponent("cni-plugins", lambda _: tuple(name for names in CNI.values() for name in names), _cni),
     LabComponent("etcd", _etcd_files, _etcd),
     LabComponent("containerd", lambda _: CONTAINERD, _containerd),
+    LabComponent("docker", lambda _: ("docker", "docker-proxy", "dockerd"), lambda _: ()),
     LabComponent("coredns", lambda _: ("coredns",), _coredns),
     LabComponent("kubernetes", lambda _: KUBERNETES, _kubernetes),
     LabComponent("kubeadm", lambda _: ("kubeadm",), lambda version: _kubernetes(version, ("kubeadm",))),

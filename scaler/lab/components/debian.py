@@ -1,4 +1,4 @@
-"""Get from Debian what no other source has: Kubernetes 1.20, and the etcd of that time."""
+"""Get from Debian what no other source has: Kubernetes 1.20, and the etcd and Docker of that time."""
 
 from __future__ import annotations
 
@@ -14,7 +14,11 @@ from scaler.lab.leaf import put
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_PACKAGES = {"etcd": {"etcd-server": "usr/bin/etcd", "etcd-client": "usr/bin/etcdctl"}}
+_PACKAGES = {
+    "etcd": {"etcd-server": ["usr/bin/etcd"], "etcd-client": ["usr/bin/etcdctl"]},
+    "docker": {"docker.io": ["usr/bin/docker", "usr/sbin/docker-proxy", "usr/sbin/dockerd"]},
+}
+_SOURCES = {"docker": "docker.io"}
 
 
 def take(name: str, version: str, cache: Path, into: Path, *, progress: Callable[[str], None]) -> None:
@@ -22,13 +26,14 @@ def take(name: str, version: str, cache: Path, into: Path, *, progress: Callable
     if name not in {"kubernetes", *_PACKAGES}:
         raise LabError(f"Debian's {name} is in the hosts' image already")
     with private_apt(cache) as apt, TemporaryDirectory(dir=cache) as unpacked:
-        found = upstream(apt.source_version(name)).removeprefix("v")
+        found = upstream(apt.source_version(_SOURCES.get(name, name))).removeprefix("v")
         if found != version:
             raise LabError(f"Debian {RELEASE} has {found}")
         if name == "kubernetes":
             kubernetes_1_20.build(apt, cache, into, progress=progress)
             return
         progress(f"{name} {version}: out of Debian's packages")
-        for package, file in _PACKAGES[name].items():
+        for package, files in _PACKAGES[name].items():
             apt.unpack(package, Path(unpacked) / package)
-            put(Path(unpacked) / package / file, into)
+            for file in files:
+                put(Path(unpacked) / package / file, into)
