@@ -117,6 +117,14 @@ class SystemFacts(Value):
     network_manager: NetworkManager | None = None
 
 
+class DockerFacts(Value):
+    """The Docker that a host has already: the cgroup driver in its daemon.json, and how many containers run."""
+
+    version: str = ""
+    cgroup_driver: str = ""
+    containers: int = 0
+
+
 class HostFacts(SystemFacts):
     """The facts of one host; this model validates the output of the probe."""
 
@@ -140,6 +148,7 @@ class HostFacts(SystemFacts):
     ca_digest: str
     receipt: dict[str, str]
     containerd: str
+    docker: DockerFacts = DockerFacts()
     routes: tuple[str, ...]
     reach: tuple[Reach, ...]
     resolv_conf: bool

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import ipaddress
-from typing import TYPE_CHECKING, Literal
+import re
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field
 
@@ -30,6 +31,13 @@ MODULES = {
 }
 # The driver of each network that a DaemonSet installs, by the DaemonSet's name.
 DAEMONSETS = {"calico-node": "calico", "cilium": "cilium", "kube-flannel": "flannel", "kube-flannel-ds": "flannel"}
+# The driver of each network that a DaemonSet installs, with patterns for the DaemonSet's name and for its image.
+_DAEMONSETS = {
+    "calico": ("calico-node(-.+)?", "calico[/_-]node"),
+    # cilium-envoy and cilium-node-init are not the agent.
+    "cilium": ("cilium(-amd64|-arm64)?", "cilium"),
+    "flannel": ("kube-flannel(-.+)?", "flannel"),
+}
 UNITS = ("bird.service",)
 PROGRAMS = ("bird", "birdc", "conntrack", "ipset", "iptables", "nft")
 REFLECTOR_LABEL = "node-restriction.kubernetes.io/route-reflector"
@@ -79,6 +87,17 @@ class Network(Value):
     refusals: tuple[str, ...] = ()
     works: bool = False
     leaves_work: bool = False
+
+
+def network_driver(daemonset: str, pod_spec: Mapping[str, Any]) -> str:
+    """Return the driver of the network whose agent a DaemonSet runs; empty for none, and for two, as in Canal."""
+    if re.search("windows|pre-flight", daemonset):
+        return ""
+    images = "\n".join(each.get("image", "") for each in pod_spec.get("containers") or ())
+    drivers = [driver for driver, (name, _) in _DAEMONSETS.items() if re.fullmatch(name, daemonset)] or [
+        driver for driver, (_, image) in _DAEMONSETS.items() if re.search(rf"(?m)\b{image}([:@][^/\n]*)?$", images)
+    ]
+    return drivers[0] if len(drivers) == 1 else ""
 
 
 def on_one_subnet(one: str, others: Mapping[str, str]) -> tuple[list[str], list[str]]:

@@ -6,11 +6,14 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
+from scaler.model.docker import DAEMON_JSON, Docker, docker_of
 from scaler.model.versions import facts
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from scaler.model.worker_model import WorkerModel
 
 # AppArmor includes this profile since 4.0; Ubuntu had it earlier.
 RUNC_PROFILE = "/etc/apparmor.d/runc"
@@ -25,6 +28,10 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
             "it gets the runtime's files of the existing nodes: containerd_proxy and registry_mirrors have no effect",
             warning=True,
         )
+    if model and (docker := docker_of(model, settings.kubernetes_version)):
+        yield from _docker_version(subject, model, docker)
+        yield from _docker_daemon(subject, model, docker)
+        return
     if model and not (subject.facts.containerd and model.path_of("containerd") in model.packages):
         # It gets the runtime of the reference node.
         return
@@ -43,6 +50,54 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
         return
     refused = list(_out_of_bounds(subject, version, distribution=distribution))
     yield from refused or _within_bounds(subject, version, distribution=distribution)
+
+
+def _docker_version(subject: NewHost, model: WorkerModel, docker: Docker) -> Iterator[Violation]:
+    """Check the Docker that the host will run: its own package, or a copy of the reference node's."""
+    # The reference node may have left the cluster.
+    nodes = sorted(subject.state.nodes, key=lambda node: node.name != model.reference)
+    reported = (node.status.info.runtime_version.partition("docker://")[2] for node in nodes)
+    usual = next(filter(None, reported), "")
+    version = subject.facts.docker.version if docker.packaged else usual
+    release = versions.parts(version)[:2]
+    if not release:
+        # The check "model" reports a missing package.
+        return
+    remedy = f"install Docker {usual}" if usual else "install the Docker of the other nodes"
+    if subject.facts.cgroup > 1 and release < (20, 10):
+        yield Violation(
+            f"has cgroup v2, which Docker {version} does not support",
+            "use Docker 20.10 or newer, or boot the host with systemd.unified_cgroup_hierarchy=0",
+        )
+    elif release == versions.parts(usual)[:2]:
+        return
+    elif release < (1, 13):
+        yield Violation(f"Docker {version} is too old for the kubelet, 1.13.1 is needed", remedy)
+    elif docker.dockershim and (29, 0) <= release < (29, 3):
+        yield Violation(f"Docker {version} needs clients with API 1.44; the kubelet's dockershim is older", remedy)
+    elif usual:
+        yield Violation(f"has Docker {version}, and the other nodes have {usual}", remedy, warning=True)
+
+
+def _docker_daemon(subject: NewHost, model: WorkerModel, docker: Docker) -> Iterator[Violation]:
+    """Check that Docker will have the kubelet's cgroup driver, and name containers that its restart may stop."""
+    found, replaced = subject.facts.docker, DAEMON_JSON in model.files
+    default = "systemd" if subject.facts.cgroup > 1 else "cgroupfs"
+    driver = docker.cgroup_driver or ("" if replaced else found.cgroup_driver) or default
+    if driver != docker.kubelet_cgroup_driver:
+        yield Violation(
+            f"Docker would use the cgroup driver {driver} there, and the kubelet {docker.kubelet_cgroup_driver}",
+            f'set "exec-opts": ["native.cgroupdriver={docker.kubelet_cgroup_driver}"] in {DAEMON_JSON} of '
+            + ("the workers and of the worker model" if replaced else "the host"),
+            # The dockershim does not start then. cri-dockerd does.
+            warning=not docker.dockershim,
+        )
+    if found.containers and subject.state.node(subject.host.name) is None:
+        yield Violation(
+            f"the join restarts Docker, which may stop its running containers ({found.containers})",
+            "list them with: docker ps",
+            warning=True,
+        )
 
 
 def _glibc(subject: NewHost) -> Iterator[Violation]:

@@ -15,7 +15,7 @@ from scaler.gateways.kube import JsonObject, Kube, resources
 from scaler.gateways.kube.kubeconfig_export import export
 from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback, join_host_port
-from scaler.model.network import DAEMONSETS
+from scaler.model.network import network_driver
 from scaler.model.state import ApiObject, Node
 
 if TYPE_CHECKING:
@@ -40,6 +40,8 @@ class ApiReading(Value):
     services: tuple[Service, ...] = ()
     masters: tuple[str, ...] = ()
     daemonsets: tuple[str, ...] = ()
+    # The driver of each DaemonSet that runs a known network, the DaemonSet with the most nodes first.
+    drivers: dict[str, str] = Field(default={})
     images: dict[str, tuple[str, ...]] = Field(default={})
     kubeadm: bool = False
     network_daemonset: bool = False
@@ -73,7 +75,7 @@ def parse_api(version: str, objects: Iterable[JsonObject]) -> ApiReading:
     """Return what the inventory needs of these ``objects``."""
     nodes, services, masters, daemonsets = list[Node](), list[Service](), list[str](), list[str]()
     images, kubeadm = dict[str, tuple[str, ...]](), False
-    network = False
+    network, drivers = False, list[tuple[int, str, str]]()
     for each in objects:
         name, namespace = each["metadata"]["name"], each["metadata"].get("namespace", "")
         if each["kind"] == "Node":
@@ -90,8 +92,10 @@ def parse_api(version: str, objects: Iterable[JsonObject]) -> ApiReading:
             masters += [a["ip"] for subset in each.get("subsets") or () for a in subset.get("addresses") or ()]
         elif each["kind"] == "DaemonSet":
             daemonsets.append(name)
-            volumes = each.get("spec", {}).get("template", {}).get("spec", {}).get("volumes") or ()
-            network |= name in DAEMONSETS or any("/cni" in v.get("hostPath", {}).get("path", "") for v in volumes)
+            pod = each.get("spec", {}).get("template", {}).get("spec", {})
+            if driver := network_driver(name, pod):
+                drivers.append((-each.get("status", {}).get("desiredNumberScheduled", 0), name, driver))
+            network |= any("/cni" in v.get("hostPath", {}).get("path", "") for v in pod.get("volumes") or ())
         elif each["kind"] == "ConfigMap" and name == "kubeadm-config":
             kubeadm = True
     return ApiReading(
@@ -100,9 +104,10 @@ def parse_api(version: str, objects: Iterable[JsonObject]) -> ApiReading:
         services=tuple(services),
         masters=tuple(masters),
         daemonsets=tuple(daemonsets),
+        drivers={name: driver for _, name, driver in sorted(drivers)},
         images=images,
         kubeadm=kubeadm,
-        network_daemonset=network,
+        network_daemonset=network or bool(drivers),
     )
 
 
@@ -147,7 +152,7 @@ def _variables(client: Kube, state: ApiReading) -> Iterator[tuple[str, str]]:
     runtimes = {node.status.info.runtime_version for node in state.nodes}
     versions = sorted(text.removeprefix("containerd://").partition("-")[0] for text in runtimes if "containerd" in text)
     yield "containerd_version", versions[-1] if versions else ""
-    yield "cni", next((cni for name, cni in DAEMONSETS.items() if name in state.daemonsets), "")
+    yield "cni", next(iter(state.drivers.values()), "")
     pods = _get_optional(client, resources.PODS, labels="component=etcd")
     etcd = [each for pod in pods for each in pod["spec"]["containers"]]
     yield "etcd_version", etcd[0]["image"].rpartition(":")[2].removeprefix("v").partition("-")[0] if etcd else ""

@@ -6,7 +6,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
-from scaler.gateways.kube import KubeError, each_node, resources
+from scaler.gateways.kube import ForbiddenError, KubeError, each_node, resources
+from scaler.model.network import network_driver
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -22,7 +23,7 @@ _STARTING = ("ContainerCreating", "PodInitializing")
 class DaemonSet(NamedTuple):
     """A DaemonSet: its namespace, its version by its image, and its container's environment with values of ConfigMaps.
 
-    A pod of it is Ready on ``ready`` of ``wanted`` nodes.
+    A pod of it is Ready on ``ready`` of ``wanted`` nodes. ``config_maps`` are those in its volumes.
     """
 
     name: str
@@ -32,17 +33,34 @@ class DaemonSet(NamedTuple):
     arguments: tuple[str, ...] = ()
     ready: int = 0
     wanted: int = 0
+    driver: str = ""
+    config_maps: tuple[str, ...] = ()
 
 
 def find(kube: Kube, name: str, namespaces: Sequence[str], container: str = "") -> DaemonSet:
-    """Return the DaemonSet called ``name`` in the first of ``namespaces`` that has it; raises PreflightError."""
+    """Return the DaemonSet called ``name`` in the first of ``namespaces`` that has it; raises PreflightError.
+
+    Without it, return the DaemonSet of the same network that has the most nodes, whatever its name and namespace are.
+    """
     for namespace in namespaces:
         if found := kube.find(resources.DAEMON_SETS, name, namespace=namespace):
             return _parse(kube, found, namespace, container)
+    try:
+        others = kube.get(resources.DAEMON_SETS)
+    except ForbiddenError:
+        names = [f"{name}-amd64", f"{name}-arm64"]
+        others = [each for space in namespaces for each in kube.get(resources.DAEMON_SETS, names, namespace=space)]
+    if alike := [each for each in others if _driver(each) and _driver(each) == network_driver(name, {})]:
+        found = max(alike, key=lambda each: each.get("status", {}).get("desiredNumberScheduled", 0))
+        return _parse(kube, found, found["metadata"]["namespace"], container)
     raise PreflightError(
         f"there is no DaemonSet {name} in {' or '.join(namespaces)}",
         hint="correct cni in the inventory: it names the network that the cluster has; nothing was changed",
     )
+
+
+def _driver(manifest: JsonObject) -> str:
+    return network_driver(manifest["metadata"]["name"], manifest["spec"]["template"]["spec"])
 
 
 def _parse(kube: Kube, manifest: JsonObject, namespace: str, container: str) -> DaemonSet:
@@ -60,7 +78,7 @@ def _parse(kube: Kube, manifest: JsonObject, namespace: str, container: str) -> 
         else:
             environment[each["name"]] = str(each.get("value", ""))
     arguments = (*(main.get("command") or ()), *(main.get("args") or ()))
-    status = manifest.get("status", {})
+    status, volumes = manifest.get("status", {}), manifest["spec"]["template"]["spec"].get("volumes") or ()
     return DaemonSet(
         manifest["metadata"]["name"],
         namespace,
@@ -69,6 +87,8 @@ def _parse(kube: Kube, manifest: JsonObject, namespace: str, container: str) -> 
         arguments,
         ready=int(status.get("numberReady", 0)),
         wanted=int(status.get("desiredNumberScheduled", 0)),
+        driver=_driver(manifest),
+        config_maps=tuple(each["configMap"]["name"] for each in volumes if "configMap" in each),
     )
 
 
@@ -96,10 +116,11 @@ def has_wrong_address(kube: Kube, host: Host, address: str, address_of: Callable
 
 
 def why_not_ready(kube: Kube, daemonset: DaemonSet, node: str) -> str:
-    """Return why no pod of ``daemonset`` is Ready on ``node``; empty if one is."""
+    """Return why no pod of ``daemonset``, or of its twin for another architecture, is Ready on ``node``; else empty."""
     for pod in kube.get(resources.PODS, namespace=daemonset.namespace, fields=f"spec.nodeName={node}"):
-        owners = pod["metadata"].get("ownerReferences") or ()
-        if any(owner["kind"] == "DaemonSet" and owner["name"] == daemonset.name for owner in owners):
+        owners = [each["name"] for each in pod["metadata"].get("ownerReferences") or () if each["kind"] == "DaemonSet"]
+        drivers = {network_driver(owner, pod.get("spec", {})) for owner in owners} - {""}
+        if daemonset.name in owners or daemonset.driver in drivers:
             status = pod.get("status", {})
             if any(c["type"] == "Ready" and c["status"] == "True" for c in status.get("conditions") or ()):
                 return ""

@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
 # Its manifest moved from kube-system to kube-flannel with 0.20.
 NAMESPACES = ("kube-flannel", "kube-system")
-NAMES = ("kube-flannel-ds", "kube-flannel-ds-amd64", "kube-flannel-ds-arm64")
 _CONFIG = "kube-flannel-cfg"
 _ANNOTATION = "flannel.alpha.coreos.com"
 
@@ -46,7 +45,7 @@ class Flannel(Plain):
     def read(self, clients: CniClients) -> Network:
         """Return how flannel is set up, by net-conf.json."""
         found = _daemonset(clients)
-        conf = net_conf(clients, found.namespace)
+        conf = net_conf(clients, found)
         wanted = clients.cluster.settings.pod_cidr
         refusals: tuple[str, ...] = ()
         if conf.network != wanted:
@@ -66,7 +65,7 @@ class Flannel(Plain):
     def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that flannel runs on each node, and has published the node's address and backend as annotations."""
         found = _daemonset(clients)
-        conf = net_conf(clients, found.namespace)
+        conf = net_conf(clients, found)
         own = {node.name: node for node in kube_nodes(clients.kube, [host.name for host in hosts])} if hosts else {}
         lacking = {}
         for host in hosts:
@@ -88,19 +87,14 @@ def _published(node: Node, key: str = "public-ip") -> str:
 
 
 def _daemonset(clients: CniClients) -> daemonset.DaemonSet:
-    """Return flannel's DaemonSet, by any of its names; older manifests have one for each architecture."""
-    errors = []
-    for name in NAMES:
-        try:
-            return daemonset.find(clients.kube, name, NAMESPACES, "kube-flannel")
-        except PreflightError as e:
-            errors.append(e)
-    raise errors[0]
+    return daemonset.find(clients.kube, "kube-flannel-ds", NAMESPACES, "kube-flannel")
 
 
-def net_conf(clients: CniClients, namespace: str) -> NetConf:
+def net_conf(clients: CniClients, found: daemonset.DaemonSet) -> NetConf:
     """Return flannel's configuration from its ConfigMap; raises PreflightError if it cannot be read."""
-    text = daemonset.read_config_map(clients.kube, _CONFIG, namespace).get("net-conf.json", "")
+    names = found.config_maps or (_CONFIG,)
+    maps = (daemonset.read_config_map(clients.kube, name, found.namespace) for name in names)
+    text = next((each["net-conf.json"] for each in maps if "net-conf.json" in each), "")
     try:
         parsed = json.loads(text)
         backend = parsed.get("Backend") or {}
@@ -112,7 +106,7 @@ def net_conf(clients: CniClients, namespace: str) -> NetConf:
         )
     except (ValueError, KeyError, AttributeError) as e:
         raise PreflightError(
-            f"ConfigMap {namespace}/{_CONFIG}: net-conf.json cannot be read: {e}",
+            f"ConfigMap {found.namespace}/{names[0]}: net-conf.json cannot be read: {e}",
             hint="check it; nothing was changed",
         ) from e
 

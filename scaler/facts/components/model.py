@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
+from pydantic import Field
+
 from scaler.model.base import Value
 
 
@@ -97,3 +99,5 @@ class HostProperties(Value):
     kernel: str = ""
     containerd: str = ""
     runc: str = ""
+    # Flags of cri-dockerd, or of the kubelet, with their defaults; only on a host where Docker runs.
+    dockershim: dict[str, str] = Field(default={})

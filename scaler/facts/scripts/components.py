@@ -17,6 +17,7 @@ from scaler.facts.scripts.common import (
     Json,
     Process,
     components,
+    flag,
     last,
     output,
     processes,
@@ -149,6 +150,20 @@ def serving(kubelet: Json) -> Json:
     return found
 
 
+def dockershim() -> Dict[str, str]:
+    """Return the sandbox image and the CNI directory of cri-dockerd or the kubelet, if Docker runs."""
+    running = components(processes(("dockerd", "cri-dockerd", "kubelet")))
+    shim = running.get("cri-dockerd") or running.get("kubelet")
+    if not shim or "dockerd" not in running:
+        return {}
+    # The default image changes with the releases of both programs.
+    usage = output(shim.path + "/exe", "--help", with_errors=True)
+    return {
+        name: flag(shim.argv, name) or last(re.findall(r'--%s string.*\(default "([^"]+)"' % name, usage))
+        for name in ("pod-infra-container-image", "cni-bin-dir")
+    }
+
+
 def read() -> Json:
     names = (*COMPONENTS, "containerd")
     running, units = components(processes(names)), []
@@ -163,6 +178,7 @@ def read() -> Json:
         "cgroup": 2 if os.path.exists("/sys/fs/cgroup/cgroup.controllers") else 1,
         "kernel": platform.release(),
         "containerd": containerd,
+        "dockershim": dockershim(),
         "runc": version("runc") if containerd else "",
     }
     for kubelet in [each for each in units if each["component"] == "kubelet"]:

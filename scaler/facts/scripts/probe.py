@@ -21,6 +21,7 @@ from scaler.facts.scripts.common import (
     digest,
     output,
     ports,
+    processes,
     read_text,
     server_version,
 )
@@ -154,6 +155,16 @@ def has_data(path: str) -> bool:
     return os.path.isfile(path)
 
 
+def docker() -> Json:
+    """Read Docker without a request to its socket, which could start it."""
+    shims = [each for each in processes() if each.name.startswith("containerd-shim") and "moby" in each.argv]
+    return {
+        "version": "".join(re.findall(r"Docker version ([^\s,]+)", output("dockerd", "--version"))),
+        "cgroup_driver": "".join(re.findall(r"native\.cgroupdriver=(\w+)", text("/etc/docker/daemon.json"))[-1:]),
+        "containers": len(shims),
+    }
+
+
 def read(**request: Any) -> Json:
     """Read what ``preflight.probe.request`` asks for."""
     version, controllers = cgroups()
@@ -181,6 +192,7 @@ def read(**request: Any) -> Json:
         "ca_digest": digest(request["ca_file"]),
         "receipt": next(filter(None, map(receipts.get, ("worker", "master", "etcd"))), {}),
         "containerd": (output(containerd, "--version") + " ? ? ?").split()[2] if containerd else "",
+        "docker": docker(),
         "routes": [
             # Calico leaves "blackhole 10.244.1.0/26".
             re.sub("^(blackhole|unreachable|prohibit) ", "", line).split()[0]

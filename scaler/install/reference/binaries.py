@@ -13,6 +13,7 @@ from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import sha256, write_atomically
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
+from scaler.model.docker import docker_of
 from scaler.model.names import ARCHITECTURES
 from scaler.preflight import Finding
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh, SshFiles
     from scaler.model.inventory import Host
-    from scaler.model.worker_model import Program
+    from scaler.model.worker_model import Program, WorkerModel
 
 # The field e_machine in the header of a program.
 _ELF_MACHINES = {b"\x3e\x00": "amd64", b"\xb7\x00": "arm64"}
@@ -31,6 +32,7 @@ _EXPORT = """
 own=$("$1" images export --help | grep -ow -m 1 -e --local)
 { "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
 """
+_SAVE = '{ "$1" save -- "$2" && echo exported >&2; } | base64'
 
 
 def directory() -> Path:
@@ -110,9 +112,25 @@ def _fetch(ssh: SshFiles, host: Host, path: str, target: Path) -> None:
         copy.unlink(missing_ok=True)
 
 
-def fetch_image(ssh: Ssh, host: Host, ctr: str, image: str) -> str:
-    """Export ``image`` from the containerd of ``host``; return the archive's SHA-256, empty if it is not there."""
-    result = ssh.run(host, ["sh", "-c", _EXPORT, "sh", ctr, image])
+def image_client(model: WorkerModel, kubelet_version: str) -> str:
+    """Return the client of the runtime that has the kubelet's images; empty if the nodes have none."""
+    docker = docker_of(model, kubelet_version)
+    return docker.client if docker else model.path_of("ctr")
+
+
+def import_command(client: str) -> list[str]:
+    """Return the command with which ``client`` imports an archive, without the archive's path."""
+    if client.endswith("docker"):
+        return [client, "load", "--input"]
+    return [client, "--namespace", "k8s.io", "images", "import"]
+
+
+def fetch_image(ssh: Ssh, host: Host, client: str, image: str) -> str:
+    """Export ``image`` with the ``client`` ctr or docker; return the archive's SHA-256, empty if it is not there."""
+    if client.endswith("docker") and "@" in image:
+        # docker load does not restore the digest by which a pod would name the image.
+        return ""
+    result = ssh.run(host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, image])
     if "exported" not in result.err.splitlines():
         return ""
     archive = base64.b64decode(result.out)

@@ -134,7 +134,7 @@ def _own_nodes(cluster: Cluster) -> Iterator[Grant]:
     name = cluster.settings.cni
     if name not in {"routed", "none"}:
         yield Grant("get", "configmaps pods/log")
-        yield Grant("get", "daemonsets", "apps")
+        yield Grant("get list", "daemonsets", "apps")
         yield Grant("list", "events")
     yield from (Grant("get delete", kind.plural, kind.group) for kind in cni.driver_for(name).node_kinds)
     if name == "calico":

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Defect, LintCheck, LintSubject
 from scaler.model import versions
+from scaler.model.docker import has_dockershim
 from scaler.model.versions import facts, parts, reached
 from scaler.plan import etcd_versions
 
@@ -71,6 +72,9 @@ def _check_runtime_versions(subject: LintSubject) -> Iterator[Defect]:
     containerd = machine.containerd if machine else ""
     endpoint = subject.component.value("container-runtime-endpoint", "containerRuntimeEndpoint")
     if machine is None or not versions.parts(containerd) or (endpoint and "containerd" not in endpoint.value):
+        return
+    runtime = subject.component.flag("container-runtime")
+    if machine.dockershim and has_dockershim(subject.at, runtime.value if runtime else ""):
         return
     least, below = versions.containerd_bounds(subject.at)
     if least and versions.parts(containerd) < versions.parts(least):
