@@ -18,7 +18,7 @@ from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, images, inventory
 from scaler.lab.components.store import architecture_here
-from scaler.lab.layouts import Choices, LabLayout, objects, registry
+from scaler.lab.layouts import Choices, LabLayout, LabRuntime, docker, objects, registry
 from scaler.lab.layouts.hosts import place, share
 from scaler.lab.layouts.model import read
 from scaler.lab.layouts.values import Build, Placement, address6
@@ -207,7 +207,10 @@ def _programs(store: Path, versions: Mapping[str, str]) -> dict[str, Path]:
 
 
 def _start_runtime(build: Build, archives: Iterable[Path], host: LabMachine) -> None:
-    _start(host, ["containerd"])
+    _start(host, [build.choices.runtime.value])
+    if build.choices.runtime is LabRuntime.docker:
+        docker.load_images(host, archives)
+        return
     for archive in archives:
         host.exec(
             [f"{build.layout.directory_of('ctr')}/ctr", "-n", "k8s.io", "images", "import", share(host, archive)],

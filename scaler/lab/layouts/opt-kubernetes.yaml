@@ -5,7 +5,13 @@ programs:
   - to: /opt/kubernetes/bin
     names: [kubelet, kube-proxy]
   - to: /usr/bin
-    names: [kubectl, containerd, containerd-shim-runc-v2, ctr, runc]
+    names: [kubectl]
+  - to: /usr/bin
+    names: [containerd, containerd-shim-runc-v2, ctr, runc]
+    runtime: containerd
+  - to: /usr/bin
+    names: [docker, docker-proxy, dockerd]
+    runtime: docker
   - to: /opt/cni/bin
     names: [bridge, host-local, loopback, portmap]
   - to: /opt/kubernetes/bin
@@ -185,6 +191,10 @@ files:
       --kubeconfig=/opt/kubernetes/cfg/kubelet.kubeconfig \
       --bootstrap-kubeconfig=/opt/kubernetes/cfg/bootstrap.kubeconfig \
       --config=/opt/kubernetes/cfg/kubelet-config.yml \
+      {% if runtime == 'docker' %}
+      --network-plugin=cni \
+      --pod-infra-container-image={{ pause_image }} \
+      {% endif %}
       --cert-dir=/opt/kubernetes/ssl"
   /opt/kubernetes/cfg/kubelet-config.yml:
     text: |
@@ -197,9 +207,11 @@ files:
       clusterDNS:
       - {{ cluster_dns }}
       clusterDomain: cluster.local
+      {% if runtime == 'containerd' %}
       containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
       {% if on_cgroup_v1 %}
       failCgroupV1: false
+      {% endif %}
       {% endif %}
       failSwapOn: false
       authentication:
