@@ -150,9 +150,8 @@ def serving(kubelet: Json) -> Json:
     return found
 
 
-def dockershim() -> Dict[str, str]:
+def dockershim(running: Dict[str, Process]) -> Dict[str, str]:
     """Return the sandbox image and the CNI directory of cri-dockerd or the kubelet, if Docker runs."""
-    running = components(processes(("dockerd", "cri-dockerd", "kubelet")))
     shim = running.get("cri-dockerd") or running.get("kubelet")
     if not shim or "dockerd" not in running:
         return {}
@@ -166,11 +165,14 @@ def dockershim() -> Dict[str, str]:
 
 def read() -> Json:
     names = (*COMPONENTS, "containerd")
-    running, units = components(processes(names)), []
+    running, units = components(processes((*names, "dockerd", "cri-dockerd"))), []
     for component in names:
         process, usual = running.get(component), component + ".service"
         files = unit_files(process.unit() if process else "") or unit_files(usual)
         files = files or unit_files(unit_that_starts(component))
+        if process and process.unit() and "dockerd" in running and process.unit() == running["dockerd"].unit():
+            # dockerd has started its own containerd, with a command that no unit has.
+            files = []
         if files or process:
             units.append(describe(component, files, process))
     containerd = next((each["version"] for each in units if each["component"] == "containerd"), "")
@@ -178,7 +180,7 @@ def read() -> Json:
         "cgroup": 2 if os.path.exists("/sys/fs/cgroup/cgroup.controllers") else 1,
         "kernel": platform.release(),
         "containerd": containerd,
-        "dockershim": dockershim(),
+        "dockershim": dockershim(running),
         "runc": version("runc") if containerd else "",
     }
     for kubelet in [each for each in units if each["component"] == "kubelet"]:
