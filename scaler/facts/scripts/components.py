@@ -17,6 +17,7 @@ from scaler.facts.scripts.common import (
     Json,
     Process,
     components,
+    flag,
     last,
     output,
     processes,
@@ -149,13 +150,29 @@ def serving(kubelet: Json) -> Json:
     return found
 
 
+def dockershim(running: Dict[str, Process]) -> Dict[str, str]:
+    """Return the sandbox image and the CNI directory of cri-dockerd or the kubelet, if Docker runs."""
+    shim = running.get("cri-dockerd") or running.get("kubelet")
+    if not shim or "dockerd" not in running:
+        return {}
+    # The default image changes with the releases of both programs.
+    usage = output(shim.path + "/exe", "--help", with_errors=True)
+    return {
+        name: flag(shim.argv, name) or last(re.findall(r'--%s string.*\(default "([^"]+)"' % name, usage))
+        for name in ("pod-infra-container-image", "cni-bin-dir")
+    }
+
+
 def read() -> Json:
     names = (*COMPONENTS, "containerd")
-    running, units = components(processes(names)), []
+    running, units = components(processes((*names, "dockerd", "cri-dockerd"))), []
     for component in names:
         process, usual = running.get(component), component + ".service"
         files = unit_files(process.unit() if process else "") or unit_files(usual)
         files = files or unit_files(unit_that_starts(component))
+        if process and process.unit() and "dockerd" in running and process.unit() == running["dockerd"].unit():
+            # dockerd has started its own containerd, with a command that no unit has.
+            files = []
         if files or process:
             units.append(describe(component, files, process))
     containerd = next((each["version"] for each in units if each["component"] == "containerd"), "")
@@ -163,6 +180,7 @@ def read() -> Json:
         "cgroup": 2 if os.path.exists("/sys/fs/cgroup/cgroup.controllers") else 1,
         "kernel": platform.release(),
         "containerd": containerd,
+        "dockershim": dockershim(running),
         "runc": version("runc") if containerd else "",
     }
     for kubelet in [each for each in units if each["component"] == "kubelet"]:
