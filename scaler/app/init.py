@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
+from scaler.app.inventory.networks import must_be_supported
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
@@ -53,6 +54,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     Raises PreflightError if a host cannot be reached or fails preflight, or a cluster exists that scaler did not build.
     """
     cluster = session.cluster
+    must_be_supported(cluster)
     check_extra_files(cluster.settings)
     plan = build_plan(cluster)
     addresses.must_be_known(cluster.control_plane.values())

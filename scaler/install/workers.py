@@ -14,15 +14,17 @@ from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
 from scaler.gateways.clock import retry
-from scaler.gateways.kube import kubeconfig, resources
+from scaler.gateways.kube import kubeconfig, nodes, resources
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
+from scaler.gateways.ssh.addresses import accept_ra_settings, ipv6_addresses, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
 from scaler.model import profiles, versions
+from scaler.model.endpoints import first_ipv6
 from scaler.model.node_marks import Marks
 from scaler.model.state import Csr, Taint
 from scaler.pki import bundles
@@ -370,6 +372,7 @@ class TemplateNodes(NodeInstaller):
             **self._follows,
             "node_name": host.name,
             "node_ip": host.address,
+            **_ipv6_variables(context, host),
             "node_pod_cidr": context.pod_cidrs.get(host.name, ""),
             "ca_certificate": directory / "ca.crt",
             "kubelet_bootstrap_kubeconfig": directory / "kubelet-bootstrap.kubeconfig",
@@ -394,6 +397,11 @@ class TemplateNodes(NodeInstaller):
         seconds = context.cluster.settings.reconnect_seconds
         return retry(context.clock, restart, when=lambda e: isinstance(e, StepError), seconds=Exact(seconds))
 
+    def addresses(self, context: JoinContext, host: Host) -> frozenset[str]:
+        """Return the host's address, and its IPv6 addresses in a dual-stack cluster."""
+        others = ipv6_addresses(context.ssh, host) if context.cluster.settings.dual_stack else []
+        return frozenset({host.address, *others})
+
     def master_marks(self, settings: Settings) -> Marks:
         """Return the role labels, which a kubelet may not set itself, and the taint."""
         # Up to 1.24, tools use either key (release notes 1.20, 1.24).
@@ -401,6 +409,14 @@ class TemplateNodes(NodeInstaller):
         keys = [f"node-role.kubernetes.io/{role}" for role in roles]
         taints = () if settings.master_is_worker else (Taint(key=keys[-1], effect="NoSchedule"),)
         return Marks(labels=dict.fromkeys(keys, ""), taints=taints)
+
+
+def _ipv6_variables(context: JoinContext, host: Host) -> dict[str, Any]:
+    """Return the variables of the roles that only a dual-stack node has."""
+    if not context.cluster.settings.dual_stack:
+        return {}
+    near = first_ipv6(node.internal_ip6 for node in nodes(context.kube, [master.name for master in context.masters]))
+    return {"node_ip6": node_ip6(context.ssh, host, near), "host_accept_ra": accept_ra_settings(context.ssh, host)}
 
 
 def roles_of(playbook: str) -> list[str]:

@@ -35,6 +35,12 @@ ExecStart=ip address add {own} dev ssh0
 ExecStart=ip link set ssh0 up
 ExecStart=ip route replace default via {gateway}
 """
+# A kernel without IPv6 can still run every other cluster.
+_IPV6 = """\
+[Service]
+ExecStart=-ip address add {own}/64 dev host0 nodad
+ExecStart=-ip route add default via {gateway}
+"""
 # Where a host sees the installation of another Python.
 _PYTHON = "/usr/lib/scaler-lab-python"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -154,6 +160,8 @@ class NspawnHost(LabMachine):
         }
         self._write(HOST_SETTINGS, "".join(f"{key}={value}\n" for key, value in settings.items()))
         self._write(PRODUCT_UUID, f"{self._product_uuid}\n")
+        ipv6 = _IPV6.format(own=network.address6(str(self.address)), gateway=network.GATEWAY6)
+        self._write("etc/systemd/system/scaler-lab-early.service.d/ipv6.conf", ipv6)
         if self.spec.ssh_address:
             self._add_ssh_network(self.spec.ssh_address)
         if self.spec.python:

@@ -12,13 +12,15 @@ from scaler.lab.layout import BRIDGE_PREFIX, RUNTIME
 from scaler.lab.tools import do
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.lab.layout import Lab
 
 POD_NETWORK = IPv4Network("10.244.0.0/16")
 SERVICE_NETWORK = IPv4Network("10.96.0.0/16")
 SUBNETS = IPv4Network("10.213.0.0/16")
+# Hosts need a default route to send to IPv6 Services. Nothing has this address: the bridge itself has no IPv6.
+GATEWAY6 = "fd00:213::1"
 
 # The protocol number of the lab's own routes. No routing daemon uses it.
 _PROTOCOL = "213"
@@ -33,6 +35,11 @@ _SYSCTLS = {
     "kernel/panic": "10",
     "kernel/panic_on_oops": "1",
 }
+
+
+def address6(address: str) -> str:
+    """Return the IPv6 address of the host with the IPv4 ``address``; all hosts of a lab are in one /64."""
+    return f"fd00:213::{address.rpartition('.')[2]}"
 
 
 def pick_subnet(taken: Iterable[IPv4Network]) -> IPv4Network:
@@ -68,9 +75,9 @@ def ensure(lab: Lab, subnets: Sequence[IPv4Network]) -> None:
                 ["ip", "route", "add", "unreachable", str(network), "proto", _PROTOCOL],
                 hint=f"the lab's clusters use {network}, this machine must not",
             )
-    for rule in _rules(lab.bridge):
-        if do(["iptables", "-w", "-C", *rule], check=False).status != 0:
-            do(["iptables", "-w", "-I", *rule])
+    for program, *rule in _rules(lab.bridge):
+        if do([program, "-w", "-C", *rule], check=False).status != 0:
+            do([program, "-w", "-I", *rule])
     if not exists(lab.bridge):
         # With its own MAC address, the bridge does not take that of one of its ports, which would change.
         mac = "02:5d:" + ":".join(f"{octet:02x}" for octet in subnets[0][1].packed)
@@ -95,9 +102,9 @@ def remove(lab: Lab) -> None:
         delete_link(lab.bridge)
     if exists(lab.bridge):
         return
-    for rule in _rules(lab.bridge):
-        while do(["iptables", "-w", "-C", *rule], check=False).status == 0:
-            do(["iptables", "-w", "-D", *rule])
+    for program, *rule in _rules(lab.bridge):
+        while do([program, "-w", "-C", *rule], check=False).status == 0:
+            do([program, "-w", "-D", *rule])
     if any(link.name.startswith(BRIDGE_PREFIX) for link in Path("/sys/class/net").iterdir()):
         return
     for network in _own_routes():
@@ -128,15 +135,14 @@ def delete_link(link: str) -> None:
         do(["ip", "link", "delete", link])
 
 
-def _rules(bridge: str) -> tuple[list[str], ...]:
+def _rules(bridge: str) -> Iterator[list[str]]:
     mark = ["-m", "comment", "--comment", f"scaler lab {bridge}"]
-    # Each rule is inserted at the top, so the second one is evaluated first: hosts reach each other, and nothing else.
-    return (
-        ["FORWARD", "-i", bridge, *mark, "-j", "REJECT"],
-        ["FORWARD", "-i", bridge, "-o", bridge, *mark, "-j", "ACCEPT"],
-        # An ICMP redirect would tell hosts in two subnets that they share a link.
-        ["OUTPUT", "-o", bridge, "-p", "icmp", "--icmp-type", "redirect", *mark, "-j", "DROP"],
-    )
+    for program in ("iptables", "ip6tables") if Path("/proc/sys/net/ipv6").exists() else ("iptables",):
+        # Each rule is inserted at the top, so the second is evaluated first: hosts reach each other, and nothing else.
+        yield [program, "FORWARD", "-i", bridge, *mark, "-j", "REJECT"]
+        yield [program, "FORWARD", "-i", bridge, "-o", bridge, *mark, "-j", "ACCEPT"]
+    # An ICMP redirect would tell hosts in two subnets that they share a link.
+    yield ["iptables", "OUTPUT", "-o", bridge, "-p", "icmp", "--icmp-type", "redirect", *mark, "-j", "DROP"]
 
 
 def _is_ours(lab: Lab) -> bool:

@@ -6,7 +6,7 @@ from ipaddress import ip_address, ip_interface, ip_network
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
 
 def join_host_port(host: str, port: int | str) -> str:
@@ -38,11 +38,21 @@ def first_ipv6(values: Iterable[str]) -> str:
     return next((each for each in values if ":" in each), "")
 
 
+def by_family(keys: Iterable[str], values: Sequence[str]) -> dict[str, str]:
+    """Return for each address or network in ``keys`` the first of ``values`` in its family, or an empty string."""
+    return {key: next((each for each in values if (":" in each) == (":" in key)), "") for key in keys if key}
+
+
 def routable_ipv6(addresses: Iterable[str], near: str = "") -> str:
-    """Return the IPv6 address for a node out of the ``addresses`` of its interface, which have prefix lengths.
+    """Return the first of ``ranked_ipv6``; empty if there is none."""
+    return first_ipv6(ranked_ipv6(addresses, near))
+
+
+def ranked_ipv6(addresses: Iterable[str], near: str = "") -> list[str]:
+    """Return those of ``addresses``, which have prefix lengths, that a node can use for IPv6; the best is first.
 
     An address in the subnet of ``near``, another node's address, is preferred. One with /128 may be a VIP, and a long
-    one may be generated, so these are chosen last. The result is empty if other hosts can reach no address.
+    one may be generated, so these are chosen last.
     """
     ranked = []
     for each in (ip_interface(text) for text in addresses if ":" in text):
@@ -51,4 +61,4 @@ def routable_ipv6(addresses: Iterable[str], near: str = "") -> str:
         subnet = ip_network((each.ip, 64), strict=False) if single else each.network
         if not (each.ip.is_link_local or each.ip.is_loopback):
             ranked.append((not (near and ip_address(near) in subnet), single, len(str(each.ip)), str(each.ip)))
-    return min(ranked)[-1] if ranked else ""
+    return [each[-1] for each in sorted(ranked)]

@@ -135,7 +135,7 @@ class Host(Subject):
     @property
     def aliases(self) -> set[str]:
         """The names and addresses under which clients may know the host."""
-        return {self.name, self.address, self.connection.address}
+        return {self.name, self.address, self.node_ip6 or self.address, self.connection.address}
 
     @property
     def by_dns(self) -> bool:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
+from ipaddress import ip_address
 
 # A list may continue in the next line after a comma and a backslash.
 _VALUE = r"(?:,\\\r?\n|[^\s\"'\\])"
@@ -37,5 +39,14 @@ def with_address(text: str, old: str, new: str) -> str:
 
 
 def with_word(text: str, old: str, new: str) -> str:
-    """Return ``text`` with ``new`` where it has ``old`` as a whole word."""
+    """Return ``text`` with ``new`` where it has ``old`` as a whole word; an IPv6 address in any spelling."""
+
+    def replace_ipv6(found: re.Match[str]) -> str:
+        with suppress(ValueError):
+            if ip_address(found[0]) == ip_address(old):
+                return new
+        return found[0]
+
+    if ":" in old:
+        return re.sub(r"\w*:[\w:]+", replace_ipv6, text)
     return re.sub(rf"(?<![A-Za-z0-9]){re.escape(old)}(?![A-Za-z0-9])", lambda _: new, text)

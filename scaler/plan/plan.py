@@ -63,6 +63,8 @@ class NodeEntries(Value):
     file: str = ""
     route: str = ""
     after: str = ""
+    # The IPv6 addresses of the plan's hosts, by name, if files have them.
+    addresses6: dict[str, str] = Field(default={}, exclude_if=lambda addresses: not addresses)
 
     @property
     def untouched(self) -> str:

@@ -6,9 +6,10 @@ import ipaddress
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.model.endpoints import by_family
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
 
 def count_free(pod_cidr: str, node_mask: int, used: Iterable[str]) -> int:
@@ -38,6 +39,18 @@ def must_hold(pod_cidr: str, node_mask: int, used: Iterable[str], wanted: int) -
             f"pod network {pod_cidr} has {free} node ranges (/{node_mask}) left, {wanted} are needed",
             hint="add fewer nodes, or delete unused nodes (scaler kubectl -- get nodes)",
         )
+
+
+def choose_pairs(
+    node_masks: Mapping[str, int], known: Mapping[str, Sequence[str]], given: Mapping[str, Sequence[str]]
+) -> dict[str, str]:
+    """Return what ``choose`` returns for each pod network in ``node_masks``; a node's pair has a comma."""
+
+    def of(network: str, cidrs: Mapping[str, Sequence[str]]) -> dict[str, str]:
+        return {name: by_family([network], each)[network] for name, each in cidrs.items()}
+
+    chosen = [choose(network, mask, of(network, known), of(network, given)) for network, mask in node_masks.items()]
+    return {name: ",".join(each[name] for each in chosen) for name in given}
 
 
 def choose(pod_cidr: str, node_mask: int, known: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:

@@ -57,19 +57,31 @@ def connect(kubeconfig):
 def route_of(node):
     """Return (pod CIDR, InternalIP, whether it is a reflector) of ``node``, None while a part is missing.
 
-    A kubelet writes its own addresses: what is no IPv4 address does not come into a configuration of ours.
+    The IPv6 pod CIDR and InternalIP of a dual-stack node follow. A kubelet writes its own addresses, so they are validated.
     """
+    spec = node.get("spec", {})
     addresses = [a["address"] for a in node.get("status", {}).get("addresses", []) if a["type"] == "InternalIP"]
-    addresses = [address for address in addresses if is_ipv4(ipaddress.IPv4Address, address)]
-    cidr = node.get("spec", {}).get("podCIDR")
+    cidrs = spec.get("podCIDRs") or [spec.get("podCIDR")]
+    ipv4 = first(ipaddress.IPv4Network, cidrs), first(ipaddress.IPv4Address, addresses)
+    ipv6 = first(ipaddress.IPv6Network, cidrs), first(ipaddress.IPv6Address, addresses)
     reflects = REFLECTOR in node["metadata"].get("labels", {})
-    return (cidr, addresses[0], reflects) if addresses and is_ipv4(ipaddress.IPv4Network, cidr) else None
+    return (*ipv4, reflects, *(ipv6 if all(ipv6) else ())) if all(ipv4) else None
 
 
-def is_ipv4(kind, text):
-    """Tell whether ``text`` is an address, or a network, of IPv4 and nothing else."""
+def gateways(nodes, own=None):
+    """Return the address for each pod CIDR of ``nodes``, except those of the node ``own``."""
+    return dict(pair for name, route in nodes.items() if route and name != own for pair in (route[:2], route[3:]) if pair)
+
+
+def first(kind, texts):
+    """Return the first of ``texts`` that is an address or a network of ``kind``, or None."""
+    return next((text for text in texts if is_valid(kind, text)), None)
+
+
+def is_valid(kind, text):
+    """Return whether ``text`` is of ``kind`` and nothing else; the zone of an IPv6 address could be any text."""
     try:
-        return str(kind(text)) == text
+        return str(kind(text)) == text and "%" not in text
     except ValueError:
         return False
 
@@ -84,7 +96,7 @@ def ip(*commands):
 def settle(wanted, kept=()):
     """Make this host's routes equal ``wanted``: pod CIDR to gateway; those of ``kept`` may stay."""
     found = {}
-    for line in ip("show proto " + PROTOCOL).splitlines():
+    for line in ip("show table all proto " + PROTOCOL).splitlines():
         words = line.split()
         if "via" in words:
             found[words[0]] = words[words.index("via") + 1]
@@ -96,8 +108,8 @@ def settle(wanted, kept=()):
 
 def untold(nodes):
     """Return the pod CIDRs of ``nodes`` that BIRD has no route to: what was static before stays until it has."""
-    told = {line.split()[0] for line in ip("show proto " + BIRD).splitlines()}
-    return {route[0] for route in nodes.values() if route} - told
+    told = {line.split()[0] for line in ip("show table all proto " + BIRD).splitlines()}
+    return set(gateways(nodes)) - told
 
 
 def neighbours(nodes, own, arguments):
@@ -110,12 +122,14 @@ def neighbours(nodes, own, arguments):
         return ""
     known_as = {mine[1]}
     parts = ["protocol static own {\n  ipv4;\n  route %s blackhole;\n}\n" % mine[0]]
+    if mine[3:]:
+        parts.append("protocol static own6 {\n  ipv6;\n  route %s blackhole;\n}\n" % mine[3])
     mesh = arguments.routing == "bgp-mesh"
     for name in sorted(nodes):
         known = nodes[name]
         if name == own or known is None or not (mesh or mine[2] or known[2]):
             continue
-        cidr, address, reflects = known
+        cidr, address, reflects = known[:3]
         if address in known_as:
             print(name, "has an address that another node has:", address, file=sys.stderr, flush=True)
             continue
@@ -125,6 +139,8 @@ def neighbours(nodes, own, arguments):
             told.append("  rr client;")
         if not reflects:
             told.append("  ipv4 { import where net = %s; };" % cidr)
+            if mine[3:]:
+                told.append("  ipv6 { import %s; };" % ("where net = " + known[3] if known[3:] else "none"))
         symbol = "node_" + address.replace(".", "_")
         parts.append("# %s\nprotocol bgp %s from neighbour {\n%s\n}\n" % (name, symbol, "\n".join(told)))
     return "\n".join(parts)
@@ -177,7 +193,7 @@ def list_nodes(api):
 def apply(nodes, arguments):
     """Give the kernel the routes to ``nodes``, or BIRD its neighbours."""
     if arguments.routing == "static":
-        settle({route[0]: route[1] for name, route in nodes.items() if route and name != arguments.node})
+        settle(gateways(nodes, arguments.node))
     else:
         settle({}, untold(nodes))
         tell(neighbours(nodes, arguments.node, arguments), arguments.birdc)

@@ -92,6 +92,16 @@ def test_what_is_no_ipv4_address_does_not_come_into_birds_file(script: dict[str,
     assert script["route_of"](node) is None
 
 
+@pytest.mark.parametrize(("address", "routes"), [("fd00::9", {"fd00:2::/64": "fd00::9"}), ("fd00::9%x\nlink", {})])
+def test_a_dual_stack_node_has_two_routes(script: dict[str, Any], address: str, routes: dict[str, str]) -> None:
+    node = {
+        "metadata": {"name": "n3"},
+        "spec": {"podCIDRs": ["10.244.3.0/24", "fd00:2::/64"]},
+        "status": {"addresses": [{"type": "InternalIP", "address": each} for each in ("10.0.0.9", address)]},
+    }
+    assert script["gateways"]({"n3": script["route_of"](node)}) == {"10.244.3.0/24": "10.0.0.9", **routes}
+
+
 def test_two_nodes_with_one_address_leave_the_file_readable(script: dict[str, Any]) -> None:
     known = nodes(script)
     known["n3"] = ("10.244.3.0/24", known["n2"][1], False)

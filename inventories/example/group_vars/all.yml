@@ -274,7 +274,7 @@ runc_version: "1.4.5"
 
 # The host's IPv6 address in a dual-stack cluster. Per host in hosts.yml. By default scaler chooses one of the interface
 # that has node_ip. Needed if you run ansible-playbook by hand.
-# node_ip6: ""
+# node_ip6: 2001:db8::21
 
 # User that logs in, also like jane.doe, jane@corp.example or 'CORP\jane'. Any other than root needs sudo without
 # requiretty, and without a password unless ansible_become_password is set.
@@ -423,6 +423,9 @@ runc_version: "1.4.5"
 
 # The Node's pod CIDR, or its pair. Empty leaves the CNI configuration that is on the host.
 # node_pod_cidr: ""
+
+# On a dual-stack node with routes from router advertisements, lines like "net/ipv6/conf/eth0/accept_ra = 2".
+# host_accept_ra: []
 
 # The CA's certificate on this machine. By default ca.crt in pki_dir.
 # ca_certificate: pki/ca.crt

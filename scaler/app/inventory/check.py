@@ -88,6 +88,7 @@ def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:
 def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     """Yield the checks of everything that the inventory names."""
     settings = cluster.settings
+    yield partial(networks.must_be_supported, cluster)
     yield partial(digests.find_missing, cluster)
     if settings.admin_kubeconfig.exists():
         yield partial(kubeconfig.read, settings.admin_kubeconfig)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING
 
 from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, NetworkViolation, Plain, reflectors
@@ -48,7 +47,7 @@ class Routed(Plain):
         settings = clients.cluster.settings
         way = _WAYS[settings.cni_routing].format(settings.cni_as_number)
         if settings.cni_routing == "static":
-            return Network(way=way, cidrs=(settings.pod_cidr,))
+            return Network(way=way, cidrs=settings.pod_networks)
         mesh = settings.cni_routing == "bgp-mesh"
         names = tuple(node.name for node in node_metadata(clients.kube, "" if mesh else REFLECTOR_LABEL))
         what = f"cni_routing {settings.cni_routing}"
@@ -59,7 +58,7 @@ class Routed(Plain):
                 ports={BGP_PORT: "BIRD's sessions"},
                 rivals={"bird.service": "a second BIRD deletes the routes of the first at each of its scans"},
             ),
-            cidrs=(settings.pod_cidr,),
+            cidrs=settings.pod_networks,
             one_link=True,
             reflectors=None if mesh else names,
             warnings=reflectors.mesh_warning(len(names)) if mesh else (),
@@ -101,19 +100,20 @@ class Routed(Plain):
             return {}
         joining = {host.name for host in hosts}
         wanted = {
-            node.name: node.spec.pod_cidr
+            node.name: node.spec.pod_cidrs[: len(clients.cluster.settings.pod_networks)]
             for node in each_node(clients.kube)
             if node.ready and node.spec.pod_cidr and node.name not in joining
         }
-        argv = ["ip", "-json", "-4", "route", "show", "proto", _PROTOCOL]
+        # With all tables, ip shows both address families.
+        argv = ["ip", "route", "show", "table", "all", "proto", _PROTOCOL]
         results = on_each(hosts, lambda host: clients.ssh.run(host, argv, timeout=10))
         found: dict[str, Lacking] = {}
         for name, result in results.items():
             if isinstance(result, ScalerError):
                 found[name] = Lacking(result.message)
                 continue
-            routes = {route["dst"] for route in json.loads(result.out or "[]")} if result.status == 0 else set()
-            missing = sorted(node for node, cidr in wanted.items() if cidr not in routes)
+            routes = {line.partition(" ")[0] for line in result.out.splitlines()} if result.status == 0 else set()
+            missing = sorted(node for node, cidrs in wanted.items() if not routes.issuperset(cidrs))
             if missing:
                 # If BIRD is down on one existing node, that is no reason to refuse a new node.
                 why = f"BIRD has no route to the pods of {shown(host_list(missing))}"

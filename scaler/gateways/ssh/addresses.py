@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError, ScalerError
-from scaler.model.endpoints import routable_ipv6
+from scaler.model.endpoints import first_ipv6, ranked_ipv6
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -29,23 +29,35 @@ def interfaces(ssh: Ssh, host: Host) -> dict[str, str]:
     return {address: interface for interface, address, _, _ in _read(ssh, host)}
 
 
-def node_ip6(ssh: Ssh, host: Host, near: str = "") -> str:
-    """Return the IPv6 address for the node on ``host``; raises PreflightError if the host has none.
+def ipv6_addresses(ssh: Ssh, host: Host, near: str = "") -> list[str]:
+    """Return the IPv6 addresses that the node on ``host`` can use; the best is first.
 
-    Without ``node_ip6`` in the inventory, it is one of the interface with the host's IPv4 address, preferably in the
-    subnet of ``near``.
+    That is its ``node_ip6``, or those of the interface with its IPv4 address, preferably in the subnet of ``near``.
     """
     found = [each for each in _read(ssh, host) if _UNSTABLE.isdisjoint(each[3].split()) or each[1] == host.address]
     links = {address: interface for interface, address, _, _ in found}
-    beside = (address + prefix for interface, address, prefix, _ in found if interface == links.get(host.address))
-    chosen = host.node_ip6 or routable_ipv6(beside, near)
-    if chosen not in links:
-        what = f"its node_ip6 {chosen}" if chosen else f"an IPv6 address on the interface with {host.address}"
+    if host.node_ip6:
+        return [host.node_ip6] if host.node_ip6 in links else []
+    return ranked_ipv6((address + bits for link, address, bits, _ in found if link == links.get(host.address)), near)
+
+
+def node_ip6(ssh: Ssh, host: Host, near: str = "") -> str:
+    """Return the first of ``ipv6_addresses``; raises PreflightError if there is none."""
+    if not (chosen := first_ipv6(ipv6_addresses(ssh, host, near))):
+        what = f"its node_ip6 {host.node_ip6}" if host.node_ip6 else f"an IPv6 address beside {host.address}"
         raise PreflightError(
             f"{host.name}: the cluster is dual-stack, and the host lacks {what}",
             hint=f"give {host.name} a permanent IPv6 address, or set node_ip6 in the inventory to one that it has",
         )
     return chosen
+
+
+def accept_ra_settings(ssh: Ssh, host: Host) -> list[str]:
+    """Return the sysctls with which ``host`` keeps its routes from router advertisements when it forwards IPv6."""
+    routes = ssh.run(host, ["ip", "-6", "route", "show", "proto", "ra"]).out
+    names = [f"net/ipv6/conf/{link}/accept_ra" for link in sorted(set(re.findall(r"\bdev ([\w.-]+)", routes)))]
+    # With 0, a network manager handles the advertisements in place of the kernel.
+    return [f"{name} = 2" for name in names if ssh.run(host, ["cat", f"/proc/sys/{name}"]).out.strip() in {"1", "2"}]
 
 
 def interface_of(ssh: Ssh, host: Host, address: str) -> str:

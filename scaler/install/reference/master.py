@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
+from scaler.gateways.ssh.addresses import ipv6_addresses, node_ip6
 from scaler.install.reference.found import find
-from scaler.model.setting_lines import with_word
+from scaler.model.endpoints import join_host_port
+from scaler.model.setting_lines import with_address, with_word
+from scaler.pki.certificates import alternative_names
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -44,6 +47,8 @@ class Part:
     found: ComponentFiles
     # Files that must have the same content on all hosts.
     shared: frozenset[str] = frozenset()
+    # The IPv6 addresses of ``host`` and of the new hosts, by name, if the components use one.
+    addresses6: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def is_etcd(self) -> bool:
@@ -96,8 +101,21 @@ class Part:
         ]
 
     def renamed(self, text: str, host: Host) -> str:
-        """Return ``text`` with the address and the name of ``host`` for those of the reference."""
-        return with_word(with_word(text, self.host.address, host.address), self.host.name, host.name)
+        """Return ``text`` with the addresses and the name of ``host`` for those of the reference."""
+        for old, new in (*self._addresses(host), (self.host.name, host.name)):
+            text = with_word(text, old, new)
+        return text
+
+    def moved(self, text: str, host: Host) -> str:
+        """Return the settings in ``text`` with the addresses of ``host`` where the reference has its own."""
+        for old, new in self._addresses(host):
+            text = with_address(text, old, new)
+        return text
+
+    def _addresses(self, host: Host) -> Iterator[tuple[str, str]]:
+        yield self.host.address, host.address
+        if host.name in self.addresses6:
+            yield self.addresses6[self.host.name], self.addresses6[host.name]
 
     def member_name(self, host: Host) -> str:
         """Return the name for the member on ``host``: after the pattern of the reference's, or the host's own."""
@@ -112,9 +130,28 @@ def read(ssh: Ssh, host: Host, components: Sequence[str], files: Mapping[str, fr
     """
     shared = frozenset(path for name in components for path in (files or {}).get(name, ()))
     part = Part(host, find(ssh, host, components, paths=sorted(shared), secrets=True), shared)
-    for why in _obstacles(part, components):
-        raise PreflightError(f"{host.name}: {why}", hint="scaler cannot build a host like it; nothing was changed")
+    if obstacles := "; ".join(_obstacles(part, components)):
+        raise PreflightError(
+            f"{host.name}: {obstacles}",
+            hint=f"change that on {host.name}, or add hosts with the cluster's own installer; nothing was changed",
+        )
     return part
+
+
+def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
+    """Return ``part`` with the IPv6 addresses of the new ``hosts``, if its settings or certificates have its own.
+
+    Raises PreflightError if a component would listen on such an address, and a host has none.
+    """
+    texts = "\n".join(map(part.found.text, part.found.files))
+    names = {name for each in part.certificates.values() for name in alternative_names(each)}
+    own = [each for each in ipv6_addresses(ssh, part.host) if each != part.host.address]
+    listens = [each for each in own if with_address(texts, each, "") != texts]
+    old = next(iter(listens or [each for each in own if each in names]), "")
+    if not old:
+        return part
+    new = {host.name: node_ip6(ssh, host, old) for host in hosts if listens or ipv6_addresses(ssh, host)}
+    return replace(part, addresses6={part.host.name: old, **new})
 
 
 def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
@@ -131,7 +168,7 @@ def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
         yield from ["its API server does not listen on port 6443"] * (part.setting("secure-port") not in {"", "6443"})
         return
     for flag, port in (("initial-advertise-peer-urls", 2380), ("advertise-client-urls", 2379)):
-        if part.setting(flag).split(",")[0] != (url := f"https://{part.host.address}:{port}"):
+        if part.setting(flag).split(",")[0] != (url := f"https://{join_host_port(part.host.address, port)}"):
             yield f"etcd has --{flag}={part.setting(flag)}, not {url}"
     if part.setting("force-new-cluster") == "true":
         yield "etcd runs with --force-new-cluster"

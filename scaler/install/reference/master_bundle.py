@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.install.reference import binaries
 from scaler.model import setting_lines
+from scaler.model.endpoints import join_host_port
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -76,7 +77,7 @@ def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -
     texts, name, config = with_address(part, host), part.member_name(host), part.setting("config-file")
     wanted = {
         "name": name,
-        "initial-cluster": initial_cluster or f"{name}=https://{host.address}:2380",
+        "initial-cluster": initial_cluster or f"{name}=https://{join_host_port(host.address, 2380)}",
         "initial-cluster-state": "existing",
     }
     if quota and part.setting("quota-backend-bytes") != str(quota):
@@ -94,5 +95,4 @@ def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -
 
 def with_address(part: Part, host: Host) -> dict[str, str]:
     """Return the files of ``part`` with the address of ``host``."""
-    old = part.host.address
-    return {path: setting_lines.with_address(part.found.text(path), old, host.address) for path in part.found.files}
+    return {path: part.moved(part.found.text(path), host) for path in part.found.files}

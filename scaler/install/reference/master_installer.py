@@ -3,6 +3,7 @@
 # ruff: noqa: ARG002 - each implementation needs other arguments of the interface
 from __future__ import annotations
 
+from functools import reduce
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import PreflightError, StepError
@@ -144,7 +145,11 @@ class ReferenceMasters(MasterInstaller):
         texts = {path: each for part in parts for path, each in master_bundle.with_address(part, host).items()}
         files = {path: each.encode("latin-1") for path, each in texts.items()} | self._reference.credentials[host.name]
         programs = [path for part in parts for path in part.found.programs]
-        return planned.from_copy(session.ssh, host, others, parts[0].host, files=files, programs=programs)
+
+        def moved(settings: str) -> str:
+            return reduce(lambda each, part: part.moved(each, host), parts, settings)
+
+        return planned.from_copy(session.ssh, host, others, parts[0].host, files=files, programs=programs, moved=moved)
 
     def configured_quota(self, cluster: Cluster, host: Host) -> int:
         """Return 0: ``etcd_config`` is for scaler's roles."""
@@ -249,6 +254,7 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
         parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, addition.files))
     else:
         _must_run_as_written(session.ssh, source)
+    parts = [master.with_ipv6(session.ssh, part, addition.hosts) for part in parts]
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:
         must_be_private(path)

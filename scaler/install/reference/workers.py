@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError
+from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
-from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.ssh.addresses import accept_ra_settings, node_ip6
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, stored, system, worker
 from scaler.install.reference.build import differences
@@ -31,10 +32,10 @@ from scaler.install.workers import (
     signing_request,
 )
 from scaler.model import entry_lines
-from scaler.model.endpoints import routable_ipv6
+from scaler.model.endpoints import by_family, first_ipv6, split_pair
 from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
-from scaler.model.worker_model import NodeValues, is_for_peers
+from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, request
 from scaler.plan import pod_cidrs
@@ -115,7 +116,7 @@ class ModelWorkers(WorkerInstaller):
         del hosts
         if not joining:
             return NodeBuild()
-        model = self.usable_model()
+        model = _without_ipv6_ranges(self.usable_model(), state)
         running = _read_running(session, model, state, progress)
         if running and (different := list(differences(model, running))):
             name = running.node.name
@@ -185,6 +186,7 @@ class ModelNodes(NodeInstaller):
         self.units = tuple(dict.fromkeys((*self.units, *model.units)))
         self.marks = Marks(labels=model.labels, taints=model.taints, annotations=model.annotations)
         self.uses_pod_cidr, self.pod_cidrs = model.uses("pod_cidr"), source.pod_cidrs
+        self._addresses6 = plan.entries.addresses6 if plan.entries else {}
         self.cordoned_like = source.compared if source.cordoned else ""
         self.sends_requests = model.kubelet.requests_serving
 
@@ -203,9 +205,8 @@ class ModelNodes(NodeInstaller):
 
     def issue_credentials(self, context: JoinContext, hosts: Sequence[Host]) -> dict[str, str]:
         """Request the certificates of all hosts, then write each host's credentials."""
-        model, results = self._model, on_each(hosts, lambda host: self._values(context, host))
-        objects, keys = [], {}
-        for values in (each for each in results.values() if not isinstance(each, ScalerError)):
+        model, objects, keys = self._model, [], {}
+        for values in (self._values(context, host) for host in hosts):
             for signer, subject in _subjects(model, values):
                 name, key = f"scaler-{context.run}-{secrets.token_hex(6)}", new_key()
                 purpose = "server auth" if signer == SERVING_SIGNER else "client auth"
@@ -221,7 +222,7 @@ class ModelNodes(NodeInstaller):
                 values, signer, private = keys[name]
                 for file, content in _files(model, values, signer, Pair(base64.b64decode(certificate), private), ca):
                     write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
-        return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
+        return {}
 
     def describe_files(self, settings: Settings) -> list[str]:
         """Name the model, and its programs, units and images."""
@@ -243,10 +244,15 @@ class ModelNodes(NodeInstaller):
 
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
         """Return the model's bundle, with the routes to all other nodes and the masters that are in service."""
-        nodes = [each for each in batch if each.name in context.pod_cidrs]
-        routes = self._source.routes | {each.address: context.pod_cidrs[each.name] for each in nodes}
+        routes = dict(self._source.routes)
+        for each in batch:
+            routes |= self._values(context, each).routes
         model = self._model.with_masters({master.name: master.address for master in context.masters})
         values = self._values(context, host)
+        dual_stack = values.node_ip6 or context.cluster.settings.dual_stack
+        if dual_stack and (lines := accept_ra_settings(context.ssh, host)):
+            files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: "\n".join([*lines, ""])}
+            model = model.model_copy(update={"files": files, "texts": texts})
         return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name))
 
     def start_kubelet(self, context: JoinContext, host: Host) -> bool:
@@ -273,11 +279,8 @@ class ModelNodes(NodeInstaller):
         )
 
     def _values(self, context: JoinContext, host: Host) -> NodeValues:
-        second = ""
-        if self._model.uses("node_ip6"):
-            links = interfaces(context.ssh, host)
-            second = routable_ipv6(address for address, link in links.items() if link == links.get(host.address))
-        return NodeValues(host.name, host.address, second, context.pod_cidrs.get(host.name, ""))
+        cidrs = split_pair(context.pod_cidrs.get(host.name, ""))
+        return NodeValues(host.name, host.address, self._addresses6.get(host.name, ""), *cidrs)
 
 
 def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, CertificateSubject]]:
@@ -324,7 +327,8 @@ def copy_from_node(
     settings, ctr = session.cluster.settings, model.path_of("ctr")
     hosts = [session.cluster.hosts()[running.node.name]] if running else []
     routes = running.routes if running else {}
-    routes |= {node.internal_ip: node.spec.pod_cidr for node in state.nodes if node.internal_ip and node.spec.pod_cidr}
+    allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
+    routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
     wanted = (settings.pause_image, settings.verify_image) if ctr else ()
     images = {image: binaries.fetch_image(session.ssh, host, ctr, image) for image in wanted for host in hosts}
     binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
@@ -332,9 +336,18 @@ def copy_from_node(
         model=model.with_nodes(running.found.node_names if running else ()),
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
-        routes={node.internal_ip: routes[node.internal_ip] for node in state.nodes if node.internal_ip in routes},
+        routes={address: cidr for address, cidr in routes.items() if cidr},
         images={image: digest for image, digest in images.items() if digest},
     )
+
+
+def _without_ipv6_ranges(model: WorkerModel, state: ClusterState) -> WorkerModel:
+    """Return ``model`` with a placeholder for the IPv6 pod CIDR of its reference, which earlier releases wrote out."""
+    node = state.node(model.reference)
+    if not (cidr := first_ipv6(node.spec.pod_cidrs[1:]) if node else ""):
+        return model
+    texts = {path: text.replace(cidr, placeholder("pod_cidr6")) for path, text in model.texts.items()}
+    return model.model_copy(update={"texts": texts})
 
 
 def _read_running(
@@ -368,10 +381,21 @@ def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hos
         model.uses("pod_cidr") or cni.driver_for(settings.cni).needs_pod_cidr
     ):
         return source
-    known = {node.name: node.spec.pod_cidr or source.routes.get(node.internal_ip, "") for node in state.nodes}
-    given = {host.name: str(host.variables.get("node_pod_cidr") or "") for host in hosts}
-    chosen = pod_cidrs.choose(settings.pod_cidr, settings.pod_cidr_node_mask, known, given)
-    return source.model_copy(update={"pod_cidrs": chosen})
+    if model.uses("pod_cidr6") and not settings.dual_stack:
+        raise PreflightError(
+            f"{model.reference} has an IPv6 pod CIDR, but pod_cidr has only {settings.pod_cidr}",
+            hint="write both networks into pod_cidr, and set pod_cidr_node_mask_ipv6; nothing was changed",
+        )
+    known = {
+        node.name: [*node.spec.pod_cidrs, *filter(None, map(source.routes.get, (node.internal_ip, node.internal_ip6)))]
+        for node in state.nodes
+    }
+    given = {host.name: split_pair(str(host.variables.get("node_pod_cidr") or "")) for host in hosts}
+    masks = settings.node_masks
+    if not (model.uses("pod_cidr6") or any(map(first_ipv6, known.values()))):
+        # The flags have a pair, but the nodes use one family.
+        masks = {settings.pod_networks[0]: settings.pod_cidr_node_mask}
+    return source.model_copy(update={"pod_cidrs": pod_cidrs.choose_pairs(masks, known, given)})
 
 
 def _unverified(source: FromModel, cluster: Cluster) -> Iterator[str]:
@@ -400,7 +424,27 @@ def entries_to_add(
     lines = hosts_file_lines(
         session.cluster, state, hosts, model.hosts, [*model.nodes, *model.verified, model.reference]
     )
-    return entries.model_copy(update={"hosts": lines})
+    return entries.model_copy(update={"hosts": lines, "addresses6": _choose_ipv6(session, model, state, hosts)})
+
+
+def _choose_ipv6(
+    session: PlanningSession, model: WorkerModel, state: ClusterState, hosts: Sequence[Host]
+) -> dict[str, str]:
+    """Return the IPv6 address of each of ``hosts``, if the model needs one; raises PreflightError if one has none."""
+    if not (model.uses("node_ip6") or model.uses("peer_ip6")):
+        return {}
+    near = first_ipv6(node.internal_ip6 for node in sorted(state.nodes, key=lambda node: node.name != model.reference))
+    if model.uses("peer_ip6") and state.nodes and not near:
+        raise PreflightError(
+            f"{model.reference} has IPv6 routes to the pods of other nodes, but no Node reports an IPv6 address",
+            hint="give each kubelet --node-ip=IPV4,IPV6, then run: scaler adopt --refresh; nothing was changed",
+        )
+    chosen = {}
+    for name, result in on_each(hosts, lambda host: node_ip6(session.ssh, host, near)).items():
+        if isinstance(result, ScalerError):
+            raise result
+        chosen[name] = result
+    return chosen
 
 
 def hosts_file_lines(
@@ -437,7 +481,15 @@ def _entries(
     others = cluster.hosts().keys() - {host.name for host in hosts}
     ready = tuple(node.name for node in state.nodes if node.ready and node.name in others)
     for path, text in model.texts.items():
-        for before, line in pairwise(text.split("\n")):
-            if is_for_peers(line):
-                return NodeEntries(names_on=tuple(masters), routes_on=ready, file=path, route=line, after=before)
+        # One line for each address family.
+        if found := [(before, line) for before, line in pairwise(text.split("\n")) if is_for_peers(line)]:
+            nodes = filter(None, (state.node(host.name) for host in hosts))
+            return NodeEntries(
+                names_on=tuple(masters),
+                routes_on=ready,
+                file=path,
+                route="\n".join(line for _, line in found),
+                after=found[0][0],
+                addresses6={node.name: node.internal_ip6 for node in nodes if node.internal_ip6},
+            )
     return NodeEntries(names_on=tuple(masters))

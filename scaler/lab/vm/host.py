@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 QEMU = "qemu-system-x86_64"
 _MEMORY_MIB = 3072
-_NETWORK = "[Match]\nName=en*\n\n[Network]\nAddress={address}\nGateway={gateway}\nLinkLocalAddressing=no\n"
+_NETWORK = "[Match]\nName=en*\n\n[Network]\nAddress={address}\nGateway={gateway}\nLinkLocalAddressing=ipv6\n"
 # Without address randomisation, the emulator can reuse its translations: programs start three times as fast.
 _FOR_EMULATION = "mitigations=off norandmaps no_timer_check"
 _FILLER = "/var/fill"
@@ -116,4 +116,7 @@ class VirtualMachine(LabMachine):
         with self.disk.copy_of_base():
             self._write_identity()
             settings = _NETWORK.format(address=f"{self.address}/{self.subnet.prefixlen}", gateway=self.subnet[1])
+            settings += (
+                f"Address={network.address6(str(self.address))}/64\nGateway={network.GATEWAY6}\nIPv6AcceptRA=no\n"
+            )
             self._write("etc/systemd/network/10-lab.network", settings)

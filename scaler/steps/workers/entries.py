@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, on_each
+from scaler.gateways.ssh.addresses import node_ip6
 from scaler.model import entry_lines
+from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
-from scaler.model.worker_model import NodeValues, fill_placeholders
+from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
 from scaler.steps.base import Irreversible
 
@@ -32,7 +34,16 @@ def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     planned, blocks = [host.name for host in plan.reachable(plan.hosts)], {host.name: "" for host in hosts}
     routes_on = {*entries.routes_on, *planned} - blocks.keys() if entries.file else ()
     names = dict.fromkeys((*entries.names_on, *planned), blocks)
-    return _write_entries(context, names, routes_on, {host.address: "" for host in hosts})
+    return _write_entries(context, names, routes_on, _routes(entries, hosts, {}))
+
+
+def _routes(entries: NodeEntries, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
+    """Return the pod CIDR for each address of ``hosts``; "" for a host without one."""
+    routes: dict[str, str] = {}
+    for host in hosts:
+        addresses = (host.address, entries.addresses6.get(host.name, ""))
+        routes |= by_family(addresses, split_pair(pod_cidrs.get(host.name, "")))
+    return routes
 
 
 def _write_entries(
@@ -70,16 +81,20 @@ def _remove_installer_lines(context: StepContext, master: Host, nodes: Sequence[
 def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -> None:
     entries, pods = context.plan.entries or NodeEntries(), context.cluster.settings.pod_cidr
     old = new = host_files.read(context.ssh, host, entries.file)
-    template = NodeValues(host.name, host.address).fill(entries.route)
-    for address, cidr in routes.items():
-        line = fill_placeholders(template, {"peer_ip": address, "peer_pod_cidr": cidr})
+    own6 = node_ip6(context.ssh, host) if placeholder("node_ip6") in entries.route else ""
+    templates = NodeValues(host.name, host.address, own6).fill(entries.route).split("\n")
+    for address, network in by_family(routes, split_pair(pods)).items():
+        cidr = routes[address]
+        peer = peer_values(address, cidr)
+        line = next((fill_placeholders(each, peer) for each in templates if is_for_peers(each, peer)), "")
+        if not (line and network):
+            continue
         try:
             new = entry_lines.with_route(new, pods, address, cidr and line, entries.after)
         except ValueError:
             raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
-        result = context.ssh.run(
-            host, ["ip", "route", *(["replace", cidr] if cidr else ["flush", "root", pods]), "via", address]
-        )
+        change = ["replace", cidr] if cidr else ["flush", "root", network]
+        result = context.ssh.run(host, ["ip", *["-6"] * (":" in address), "route", *change, "via", address])
         if result.status != 0:
             raise StepError(f"the route via {address} cannot be changed: {result.err.strip()}")
     if new != old:
@@ -117,7 +132,7 @@ class AddEntries:
         for host in hosts:
             others = [line for line in shared if line.split()[1:2] != [host.name]]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        routes = {host.address: context.pod_cidrs.get(host.name, "") for host in hosts}
+        routes = _routes(entries, hosts, context.pod_cidrs)
         failures, new = _write_entries(context, names, routes_on, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures

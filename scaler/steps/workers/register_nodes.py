@@ -95,7 +95,7 @@ class RegisterNodes:
 def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> list[str]:
     """Record the pod CIDRs of the Nodes; return those that have none yet."""
     found = watched_nodes(watcher, names).values()
-    context.pod_cidrs |= {node.name: node.spec.pod_cidr for node in found if node.spec.pod_cidr}
+    context.pod_cidrs |= {node.name: ",".join(node.spec.pod_cidrs) for node in found if node.spec.pod_cidr}
     return [name for name in names if name not in context.pod_cidrs]
 
 
@@ -113,8 +113,8 @@ def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
 def _node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
     installer, settings = node_installer(context.plan), context.cluster.settings
     spec: dict[str, Any] = {"unschedulable": not tainted}
-    if cidr := installer.pod_cidrs.get(host.name):
-        spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
+    if cidrs := installer.pod_cidrs.get(host.name):
+        spec |= {"podCIDR": cidrs.split(",")[0], "podCIDRs": cidrs.split(",")}
     marks = _marks(context.plan, settings, host)
     if context.is_master(host):
         marks |= installer.master_marks(settings)

@@ -23,6 +23,9 @@ VARIABLES = {
     "service_cidr": "10.96.0.0/16",
     "cluster_dns": "10.96.0.10",
 }
+PAIRS = {"pod_cidr": "10.244.0.0/16,fd00:2::/56", "service_cidr": ["10.96.0.0/16", "fd00:1::/112"]}
+ADOPTED = {"masters_from_reference": True}
+IPV6 = {"pod_cidr": "fd00:2::/56", "pod_cidr_node_mask": 64, "service_cidr": "fd00:1::/112", "cluster_dns": "fd00:1::a"}
 
 
 def write(directory: Path, files: dict[str, str], standby: int = 0, **variables: object) -> None:
@@ -50,7 +53,8 @@ def run(verb: str, place: Path, exit_code: int = 0) -> Any:
         ({"pod_cidr": "192.0.0.0/16"}, ("pod_cidr", "192.0.0.0/16", "m1", "w1")),
         ({"service_cidr": "192.0.2.16/28", "cluster_dns": "192.0.2.18"}, ("service_cidr", "w1")),
         ({"api_endpoint": "10.244.0.1:6443"}, ("pod_cidr", "api_endpoint")),
-        ({"pod_cidr": "fd00:2::/56", "pod_cidr_node_mask": 64}, ("pod_cidr", "IPv6", "service_cidr", "IPv4")),
+        ({"pod_cidr": "fd00:2::/56", "pod_cidr_node_mask": 64, **ADOPTED}, ("pod_cidr", "IPv6", "IPv4")),
+        ({**PAIRS, "pod_cidr_node_mask_ipv6": 56}, ("fd00:2::/56", "pod_cidr_node_mask_ipv6")),
         ({"standby": 501}, ("pod_cidr", 256, 503)),
     ],
 )
@@ -71,11 +75,33 @@ def test_ssh_over_ipv6_and_a_pod_cidr_for_each_host_get_no_warning(tmp_path: Pat
     assert run("check", tmp_path)["data"]["warnings"] == []
 
 
-@pytest.mark.parametrize("name", ["pod_cidr", "service_cidr"])
-@pytest.mark.parametrize("value", ["10.4.0.0/16,fd00:2::/56", ["10.4.0.0/16", "fd00:2::/56"]])
-def test_dual_stack_is_refused_in_words(tmp_path: Path, name: str, value: Any) -> None:
-    write(tmp_path, {}, **{name: value})
-    assert run("check", tmp_path, 3)["error"]["message"] == naming(name, "one address family")
+@pytest.mark.parametrize("variables", [PAIRS, {"pod_cidr": "10.0.0.0/8", **ADOPTED}])
+def test_pairs_and_an_adopted_cluster_with_services_among_pods_pass(tmp_path: Path, variables: Any) -> None:
+    write(tmp_path, {"host_vars/w1.yml": "node_ip6: fd00::21"}, **variables)
+    assert run("check", tmp_path)["data"]["warnings"] == []
+
+
+@pytest.mark.parametrize(
+    ("variables", "word"),
+    [
+        (IPV6, "IPv6-only"),
+        ({"pod_cidr": "fd00:2::/56,10.244.0.0/16"}, "IPv6 first"),
+        ({"pod_cidr": "10.244.0.0/16,10.245.0.0/16"}, "pod_cidr"),
+        ({"pod_cidr": "10.244.0.0/16"}, "pair"),
+        ({"pod_cidr": "10.244.0.0/16,fd00:1::/56"}, "overlap"),
+        ({"pod_cidr": "10.244.0.0/16,fd00:2::/40"}, "fd00:2::/40"),
+        ({"pod_cidr": "10.244.0.0/16,fd00:2::/112"}, "pod_cidr_node_mask_ipv6"),
+        ({"service_cidr": "10.96.0.0/16,fd00:1::/64"}, "fd00:1::/64"),
+        ({"cluster_dns": "fd00:1::a"}, "cluster_dns"),
+        ({"api_endpoint": "[fd00::1]:6443"}, "api_endpoint"),
+        ({"kubernetes_version": "1.20.2"}, "1.20.2"),
+        ({"node_ip6": "fe80::1"}, "node_ip6"),
+        ({"node_ip6": "fd00::1"}, "both m1 and w1"),
+    ],
+)
+def test_address_families_that_cannot_work_are_refused(tmp_path: Path, variables: Any, word: str) -> None:
+    write(tmp_path, {}, **(PAIRS | variables))
+    assert word in run("check", tmp_path, 3)["error"]["message"]
 
 
 @pytest.mark.parametrize("verb", ["check", "show"])

@@ -20,7 +20,7 @@ local_api_port: 6443
 node_ip: >-
   {{ ip | default(ansible_host if ansible_host is match('[0-9.]+$|.*:')
   else undef(hint=inventory_hostname ~ ' has only a DNS name: set node_ip to its address in the cluster')) }}
-node_ip6: ""
+node_ip6: "{{ undef(hint=inventory_hostname ~ ' is dual-stack: set its node_ip6') if ',' in pod_cidr else '' }}"
 node_name: "{{ inventory_hostname | lower | trim('.') }}"
 operating_system: debian
 overwrite_files: []

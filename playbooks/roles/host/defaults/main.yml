@@ -1,4 +1,5 @@
 ---
+host_accept_ra: []
 host_modules: [overlay, br_netfilter, nf_conntrack]
 host_sysctls: []
 

@@ -3,6 +3,10 @@ argument_specs:
   main:
     short_description: Kernel settings a Kubernetes node needs
     options:
+      host_accept_ra:
+        type: list
+        elements: str
+        description: Sysctls that keep routes from router advertisements; set before IPv6 forwarding.
       host_modules:
         type: list
         description: Kernel modules loaded at boot.

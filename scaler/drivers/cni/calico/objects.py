@@ -30,7 +30,7 @@ class IpPool(ApiObject):
     vxlan: str = Field(default="Never", alias="vxlanMode")
     disabled: bool = False
     selector: str = Field(default="all()", alias="nodeSelector")
-    block_size: int = Field(default=26, alias="blockSize")
+    block_size: int = Field(default_factory=lambda pool: 122 if ":" in pool["cidr"] else 26, alias="blockSize")
     uses: tuple[str, ...] = Field(default=("Workload", "Tunnel"), alias="allowedUses")
     assignment: str = Field(default="Automatic", alias="assignmentMode")
 
@@ -163,10 +163,10 @@ def spec_of(data: JsonObject) -> dict[str, Any]:
     return {name: value for name, value in (data.get("spec") or {}).items() if value is not None}
 
 
-def pools(objects: Datastore) -> tuple[IpPool, ...]:
-    """Return the IPv4 pools that are not disabled."""
+def pools(objects: Datastore, *, ipv6: bool = False) -> tuple[IpPool, ...]:
+    """Return the pools of one address family that are not disabled."""
     found = [IpPool.model_validate(spec_of(item)) for item in objects.of("ippools")]
-    return tuple(pool for pool in found if not pool.disabled and ":" not in pool.cidr)
+    return tuple(pool for pool in found if not pool.disabled and (":" in pool.cidr) is ipv6)
 
 
 def bgp(objects: Datastore) -> Bgp:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import TYPE_CHECKING
 
 from pydantic import Field
@@ -39,7 +39,7 @@ def full_pools(objects: Datastore, pools: Sequence[IpPool]) -> tuple[str, ...]:
     A node takes whole blocks. Without a free one it borrows single addresses, unless strictAffinity forbids that.
     """
     taken: Counter[str] = Counter()
-    networks = {pool.cidr: IPv4Network(pool.cidr) for pool in pools}
+    networks = {pool.cidr: ip_network(pool.cidr) for pool in pools}
     for each in objects.of("blockaffinities"):
         taken.update(_containing_pools(each["spec"]["cidr"], networks))
     blocks = {pool.cidr: 1 << max(pool.block_size - networks[pool.cidr].prefixlen, 0) for pool in pools}
@@ -54,9 +54,9 @@ def full_pools(objects: Datastore, pools: Sequence[IpPool]) -> tuple[str, ...]:
     return tuple(sorted(without - free))
 
 
-def _containing_pools(block: str, networks: Mapping[str, IPv4Network]) -> list[str]:
+def _containing_pools(block: str, networks: Mapping[str, IPv4Network | IPv6Network]) -> list[str]:
     """Return the pools that contain ``block``."""
-    return [] if ":" in block else [cidr for cidr, net in networks.items() if IPv4Network(block).subnet_of(net)]
+    return [cidr for cidr, network in networks.items() if ip_network(block).network_address in network]
 
 
 def denying_policies(

@@ -236,7 +236,7 @@ def test_a_node_has_joined_when_bird_has_a_route_to_every_ready_nodes_pods() -> 
 
     def answer(_host: Host, argv: Sequence[str]) -> SshResult:
         assert argv[-2:] == ["proto", "12"]
-        return SshResult(0, json.dumps([{"dst": cidr, "gateway": "192.0.2.1"} for cidr in routes]), "")
+        return SshResult(0, "".join(f"{cidr} via 192.0.2.1 dev eth0\n" for cidr in routes), "")
 
     known = clients(ObjectsApi(there), ssh=TableSsh(answer), settings=MESH)
     assert routed.DRIVER.lacking(known, [N1])["n1"] == (naming("BIRD", "m1, w1"), True)
