@@ -199,6 +199,7 @@ def _read_cluster(
         values = {each.name: each.value for each in found}
         progress("building the worker model")
         built = workers.inspect(ssh, login, snapshot, str(values["pod_cidr"]), choices.reference)
+        built = workers.with_pod_files(ssh, kube, login, built)
         if built.model:
             stored.write(directory / stored.PLACE, built.model)
             found += (

@@ -164,7 +164,7 @@ def up(
         from scaler.lab import inventory, lab, pythons, roles
         from scaler.lab.components import store as component_store
         from scaler.lab.layout import Lab
-        from scaler.lab.layouts import build, combinations
+        from scaler.lab.layouts import build, combinations, docker
 
         installer = build.choose_layout(
             Lab(name),
@@ -192,6 +192,8 @@ def up(
         versions = inventory.requested_versions(Lab(name), requested)
         if installer is LabLayout.kubeadm:
             versions["kubeadm"] = versions["kubernetes"]
+        if runtime is LabRuntime.docker:
+            versions = docker.components() | versions
         choices = Choices(network, proxy_mode, runtime, dns_cache)
         containers = [host for host in wanted if host not in vms]
         combinations.check(installer, choices, versions["kubernetes"], containers)

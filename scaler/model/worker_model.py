@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 PLACEHOLDER = re.compile(r"\{\{ *scaler\.(\w+) *\}\}")
 # A line with these is written once for every other node.
-PEER_FIELDS = ("peer_ip", "peer_pod_cidr")
+PEER_FIELDS = ("peer_ip", "peer_pod_cidr", "peer_ip6", "peer_pod_cidr6")
 
 
 def is_plain_path(path: str) -> bool:
@@ -44,6 +44,13 @@ class NodeValues(NamedTuple):
     node_ip: str
     node_ip6: str = ""
     pod_cidr: str = ""
+    pod_cidr6: str = ""
+
+    @property
+    def routes(self) -> dict[str, str]:
+        """The node's pod CIDRs, by its address in the same family."""
+        pairs = ((self.node_ip, self.pod_cidr), (self.node_ip6, self.pod_cidr6))
+        return {address: cidr for address, cidr in pairs if address and cidr}
 
     def fill(self, text: str) -> str:
         """Return ``text`` with these values."""
@@ -181,12 +188,13 @@ class WorkerModel(Value):
 
     def rendered(self, values: NodeValues, routes: Mapping[str, str]) -> dict[str, str]:
         """Return the files of a node by their paths in the model; ``routes`` are pod CIDRs by their node's address."""
-        peers = [dict(zip(PEER_FIELDS, each, strict=True)) for each in routes.items() if each[0] != values.node_ip]
+        peers = [peer_values(*each) for each in routes.items() if each[0] not in {values.node_ip, values.node_ip6}]
         return {
             path: "\n".join(
                 fill_placeholders(line, values._asdict() | peer)
                 for line in text.split("\n")
                 for peer in (peers if is_for_peers(line) else [{}])
+                if not peer or is_for_peers(line, peer)
             )
             for path, text in self.texts.items()
         }
@@ -202,9 +210,14 @@ def fill_placeholders(text: str, values: Mapping[str, str]) -> str:
     return PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)
 
 
-def is_for_peers(line: str) -> bool:
-    """Return whether ``line`` is written once for every other node."""
-    return any(field in PEER_FIELDS for field in PLACEHOLDER.findall(line))
+def peer_values(address: str, cidr: str) -> dict[str, str]:
+    """Return the values of the placeholders for the route to another node's pods, in the family of ``address``."""
+    return dict(zip(PEER_FIELDS[2:] if ":" in address else PEER_FIELDS[:2], (address, cidr), strict=True))
+
+
+def is_for_peers(line: str, fields: Iterable[str] = PEER_FIELDS) -> bool:
+    """Return whether ``line`` is written once for every other node, with one of ``fields``."""
+    return not set(fields).isdisjoint(PLACEHOLDER.findall(line))
 
 
 def readable(text: str) -> str:

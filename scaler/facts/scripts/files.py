@@ -43,6 +43,8 @@ DEFAULTS = {
     "kubelet": ("/etc/crictl.yaml", "/opt/cni/bin"),
     "nginx": ("/etc/nginx/nginx.conf",),
 }
+# scaler writes this file for the interfaces of one host, so it is no part of a model.
+ACCEPT_RA = "/etc/sysctl.d/00-scaler-accept-ra.conf"
 TUNING = (
     "/etc/sysctl.d",
     "/etc/modules-load.d",
@@ -80,7 +82,7 @@ VALUE = re.compile(
     r"(?m)([:=][ \t\[]*\")([^\"\n]*)(?=\"(?:[\s,\]}]|$))|([:=][ \t\[]*')([^'\n]*)(?='(?:[\s,\]}]|$))"
     r"|(://)([^/\s@]+)(?=@[^@\s]*(?:\s|$))|(\w[ \t]*[:=][ \t]*)([^\s\"'=:]+={0,2})(?=[ \t\r]*$)"
 )
-ROUTE = re.compile(r"\bip route (?:add|replace) (\d+\.\d+\.\d+\.\d+)/\d+ via ")
+ROUTE = re.compile(r"\bip (?:-4 )?route (?:add|replace) (\d+\.\d+\.\d+\.\d+)/\d+ via ")
 
 
 def text_of(path: str) -> str:
@@ -239,7 +241,7 @@ class Collector:
 
     def add_network(self, pod_network: str) -> None:
         """Add the CNI's configuration, and the enabled units that set routes to pods."""
-        pods = ipaddress.ip_network(pod_network)
+        pods = ipaddress.ip_network(min(pod_network.split(","), key=lambda each: ":" in each))
         texts = uncommented("\n".join(each["text"] or "" for each in self.files.values()))
         for directory in NETWORKS.findall(texts) or ["/etc/cni/net.d"]:
             self.add_all(directory)
@@ -252,7 +254,7 @@ class Collector:
     def add_tuning(self) -> None:
         for path in sorted(path for directory in TUNING for path in glob.glob(directory + "/*.conf")):
             real = os.path.realpath(path)
-            if uncommented(text_of(real)).strip() and (real != path or not package_of(path)):
+            if path != ACCEPT_RA and uncommented(text_of(real)).strip() and (real != path or not package_of(path)):
                 self.add(real, follow=False)
 
 

@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import gzip
-import json
 import os
 import platform
 import re
@@ -130,19 +129,13 @@ def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
 
 def links() -> List[Json]:
     """Return every interface with its MTU and addresses, except those of pods."""
-    try:
-        found = json.loads(output("ip", "-json", "addr", "show") or "[]")
-    except ValueError:
-        return []
+    # The ip of CentOS 7 has no JSON output.
+    addresses = re.findall(r"(?m)^(\d+): \S+\s+inet6? ([^/\s]+)(?: peer [^/\s]+)?(/\d+)", output("ip", "-o", "addr"))
     pods = ("cni", "veth", "kube-", "cali", "lxc")
     return [
-        {
-            "name": link["ifname"],
-            "mtu": link["mtu"],
-            "addresses": ["%s/%s" % (a["local"], a["prefixlen"]) for a in link.get("addr_info", []) if "local" in a],
-        }
-        for link in found
-        if "ifname" in link and not link["ifname"].startswith(pods)
+        {"name": name, "mtu": int(mtu), "addresses": [address + bits for at, address, bits in addresses if at == index]}
+        for index, name, mtu in re.findall(r"(?m)^(\d+): ([^@:\s]+)\S* <\S*> mtu (\d+)", output("ip", "-o", "link"))
+        if not name.startswith(pods)
     ]
 
 

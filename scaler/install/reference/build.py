@@ -14,13 +14,13 @@ from scaler.model import node_marks
 from scaler.model.backend_lines import is_backend
 from scaler.model.base import input_error
 from scaler.model.worker_model import (
-    PEER_FIELDS,
     Client,
     Kubelet,
     ModelFile,
     Program,
     Serving,
     WorkerModel,
+    peer_values,
     placeholder,
     readable,
 )
@@ -106,14 +106,14 @@ class _Builder:
         ).with_nodes(name for each in (worker, *self._others) for name in (each.node.name, *each.found.node_names))
 
     def _lines(self, text: str) -> Iterator[str]:
-        routed = False
+        families = set()
         for line in text.split("\n"):
             route = self._worker.route(line)
             if not route:
                 yield self._general(line)
-            elif not routed:
-                routed = True
-                yield self._own(with_placeholders(line, dict(zip(PEER_FIELDS, route, strict=True))))
+            elif (ipv6 := ":" in route[0]) not in families:
+                families.add(ipv6)
+                yield self._own(with_placeholders(line, peer_values(*route)))
 
     def _general(self, line: str) -> str:
         return (

@@ -22,6 +22,7 @@ from scaler.install.reference import (
     master,
     master_bundle,
     master_credentials,
+    pod_files,
     stored,
     system,
     worker,
@@ -126,7 +127,10 @@ class ReferenceMasters(MasterInstaller):
         issued = tuple(reference.credentials[hosts[0].name])
         copied = tuple(sorted({*programs, *files}.difference(issued)))
         known = [*copied, *issued, *(unit for part in parts for unit in part.found.units)]
-        known += system.copied_paths(result.node_source.model, source) if result.node_source else ()
+        if result.node_source:
+            node, warnings = pod_files.complete(session, state, hosts, result.node_source, known)
+            result = result._replace(node_source=node, warnings=(*result.warnings, *warnings))
+            known += system.copied_paths(node.model, source)
         leftovers = [path for path in files if path.endswith(".service")]
         leftovers += [path for part in parts for path in (*part.data, *part.certificates)]
         return result._replace(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import PreflightError
 from scaler.install.reference.found import ComponentFiles, FoundFile, find
 from scaler.model import entry_lines
+from scaler.model.endpoints import first_ipv6
 from scaler.model.worker_model import NodeValues
 
 if TYPE_CHECKING:
@@ -58,18 +59,17 @@ class RunningWorker:
     def values(self) -> NodeValues:
         """Its own name and addresses. A pod CIDR that was chosen by hand is only in its files."""
         node = self.node
-        second = [each.address for each in node.status.addresses if each.type == "InternalIP" and ":" in each.address]
-        written = (cidr for line in self.lines if not self.route(line) for cidr in re.findall(entry_lines.CIDR, line))
-        cidr = node.spec.pod_cidr or next(
-            (each for each in written if entry_lines.is_pod_cidr(each, self.pod_network)), ""
-        )
-        return NodeValues(node.name, node.internal_ip, next(iter(second), ""), cidr)
+        written = [cidr for line in self.lines if not self.route(line) for cidr in re.findall(entry_lines.CIDR, line)]
+        parts = [each for each in written if entry_lines.is_pod_cidr(each, self.pod_network)]
+        # The longest prefix: kube-proxy may have another part of the pod network.
+        cidrs = [*node.spec.pod_cidrs, *sorted(parts, key=lambda each: -int(each.partition("/")[2]))]
+        cidr = next((each for each in cidrs if (":" in each) == (":" in node.internal_ip)), "")
+        return NodeValues(node.name, node.internal_ip, node.internal_ip6, cidr, first_ipv6(cidrs))
 
     @property
     def routes(self) -> dict[str, str]:
         """The pod CIDRs that it knows, by the address of their node."""
-        own = {self.values.node_ip: self.values.pod_cidr} if self.values.pod_cidr else {}
-        return dict(filter(None, map(self.route, self.lines))) | own
+        return dict(filter(None, map(self.route, self.lines))) | self.values.routes
 
     def route(self, line: str) -> tuple[str, str] | None:
         """Return address and pod CIDR of a node, if ``line`` sets the route to its pods."""

@@ -18,7 +18,7 @@ from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import accept_ra_settings, node_ip6
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
-from scaler.install.reference import binaries, bundle, stored, system, worker
+from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
 from scaler.install.reference.build import differences
 from scaler.install.workers import (
     API_CLIENT_SIGNER,
@@ -136,7 +136,8 @@ class ModelWorkers(WorkerInstaller):
             return NodeBuild()
         cluster = session.cluster
         entries = entries_to_add(session, source.model, state, hosts)
-        warnings = [*_unverified(source, cluster), *route_warnings(entries, state, hosts)]
+        source, warnings = pod_files.complete(session, state, hosts, source)
+        warnings += [*_unverified(source, cluster), *route_warnings(entries, state, hosts)]
         if node := cluster.hosts().get(source.compared):
             known = system.copied_paths(source.model, node)
             warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
@@ -229,9 +230,11 @@ class ModelNodes(NodeInstaller):
         model, compared = self._model, self._source.compared
         origin = "the reference master's node" if self._of_master else settings.worker_model
         same = f", as the running node {compared} has them" if compared else ""
+        copied = pod_files.describe({path: file for path, file in model.pod_files.items() if file.copied})
         units = ", ".join(unit.removesuffix(".service") for unit in model.units)
         return [
             f"Write the {len(model.files)} files of {origin}{same}.",
+            *([f"Among them, copy from a running node: {copied}."] if copied else []),
             f"Install {', '.join(PurePosixPath(path).name for path in model.programs)}.",
             f"Create missing directories, and start {units}.",
             *(f"Import the image {image}." for image in self._source.images),

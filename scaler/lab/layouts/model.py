@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 import yaml
 from pydantic import Field
 
-from scaler.lab.layouts import DEFAULTS, Choices
+from scaler.lab.layouts import DEFAULTS, Choices, LabRuntime
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -23,6 +23,8 @@ class Programs(Value):
     to: str
     names: tuple[str, ...]
     stand_in: str = ""
+    # If set, only clusters with this runtime have the binaries.
+    runtime: LabRuntime | None = None
     hosts: Group = "nodes"
 
 
@@ -115,6 +117,7 @@ def read(name: LabLayout, choices: Choices = DEFAULTS) -> Layout:
         for each in (*choices.parts, name.value)
     ]
     layout = parts[-1] | {
+        "programs": [each for each in parts[-1]["programs"] if each.get("runtime") in {None, choices.runtime}],
         "files": {path: file for part in parts for path, file in part.get("files", {}).items()},
         "units": [unit for part in parts for unit in part.get("units", ())],
         "objects": "---\n".join(part["objects"] for part in parts if "objects" in part),

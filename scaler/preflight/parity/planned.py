@@ -15,13 +15,13 @@ from scaler.facts.running import APISERVER, ETCD
 from scaler.facts.scripts import parity
 from scaler.gateways.ansible import templates
 from scaler.gateways.local import safe_yaml
-from scaler.model import profiles, setting_lines
+from scaler.model import profiles
 from scaler.pki import bundles
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.setups import ControlPlaneSettings, Invocation, Setup
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
@@ -110,14 +110,20 @@ def from_roles(
 
 
 def from_copy(
-    ssh: Ssh, host: Host, running: Sequence[Setup], source: Host, *, files: Mapping[str, bytes], programs: Iterable[str]
+    ssh: Ssh,
+    host: Host,
+    running: Sequence[Setup],
+    source: Host,
+    *,
+    files: Mapping[str, bytes],
+    programs: Iterable[str],
+    moved: Callable[[str], str],
 ) -> Setup:
-    """Return the components on ``host`` with ``files``, and the commands and ``programs`` of the running ``source``."""
+    """Return the components on ``host`` with ``files``, and the commands and ``programs`` of the running ``source``.
+
+    ``moved`` returns settings of ``source`` with the addresses of ``host``.
+    """
     original = next(setup for setup in running if setup.host.name == source.name).found
-
-    def moved(text: str) -> str:
-        return setting_lines.with_address(text, source.address, host.address)
-
     processes = {
         name: Invocation(
             argv=tuple(shlex.split(moved(shlex.join(each.argv)))),

@@ -55,6 +55,8 @@ class CalicoDriver(Plain):
         try:
             felix = objects.felix(store)
             pools = objects.pools(store) if backend != "none" else ()
+            ipv6 = clients.cluster.settings.dual_stack or found.environment.get("IP6", "none") not in {"", "none"}
+            both = (*pools, *objects.pools(store, ipv6=True)) if pools and ipv6 else pools
             bgp, peers = objects.bgp(store), objects.peers(store)
             members = store.members()
             if names := _node_names(store):
@@ -78,9 +80,9 @@ class CalicoDriver(Plain):
             labels=_labels(clients.cluster),
             tunnels=_tunnels(pools),
             subnets={member.name: member.address for member in members if member.address},
-            cidrs=tuple(pool.cidr for pool in pools),
-            pools=() if _uses_pod_cidr(found.environment) else tuple(pool for pool in pools if pool.for_pods),
-            needs=_needs(pools, felix, uses_bgp=uses_bgp),
+            cidrs=tuple(pool.cidr for pool in both),
+            pools=() if _uses_pod_cidr(found.environment) else tuple(pool for pool in both if pool.for_pods),
+            needs=_needs(both, felix, uses_bgp=uses_bgp),
             mtu=_mtu(clients, found.namespace, pools, felix),
             overhead=max(_OVERHEADS.get(_tunnel(pools), 0), WIREGUARD_HEADERS if felix.wireguard else 0),
             refusals=() if pools or backend == "none" else ("Calico has no IPPool that is not disabled",),
@@ -89,7 +91,7 @@ class CalicoDriver(Plain):
             leaves_work=True,
         )
         reflectors = peering.reflectors(network) if uses_bgp and not bgp.mesh else None
-        description = _description(network, backend, pools, felix, reflectors)
+        description = _description(network, backend, both, felix, reflectors)
         way = f"calico {found.version}, datastore {datastore}: {description}"
         return network.model_copy(update={"reflectors": reflectors, "way": way})
 
@@ -117,7 +119,8 @@ class CalicoDriver(Plain):
         """Refuse a node whose pods get no address or that has no BGP peer, and a reflector that no BGPPeer selects."""
         if not isinstance(network, Calico):
             return
-        yield from _address_violations(network, host)
+        for ipv6 in (False, True):
+            yield from _address_violations(network, [p for p in network.pools if (":" in p.cidr) is ipv6], host)
         if not network.bgp:
             return
         if network.mesh and network.tunnels == "never" and network.cidrs:
@@ -307,12 +310,12 @@ def _description(
     return ", ".join([*parts, f"pool {', '.join(pool.cidr for pool in pools) or 'none'}"])
 
 
-def _address_violations(network: Calico, host: Host) -> Iterator[NetworkViolation]:
-    """Refuse a node that no IPPool selects, or only full ones."""
+def _address_violations(network: Calico, family: Sequence[IpPool], host: Host) -> Iterator[NetworkViolation]:
+    """Refuse a node that no IPPool of an address ``family`` selects, or only full ones."""
     labels = peering.labels_of(network, host)
-    cidrs = [pool.cidr for pool in network.pools if matches(pool.selector, labels)]
-    if network.pools and not cidrs:
-        pools = "; ".join(f"{pool.cidr}: {pool.selector}" for pool in network.pools)
+    cidrs = [pool.cidr for pool in family if matches(pool.selector, labels)]
+    if family and not cidrs:
+        pools = "; ".join(f"{pool.cidr}: {pool.selector}" for pool in family)
         yield NetworkViolation(
             f"no IPPool selects this node, so its pods would get no address ({pools})",
             "give it such a label (labels of its pool in the inventory), or create an IPPool for it",
