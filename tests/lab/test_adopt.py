@@ -26,13 +26,15 @@ BALANCER = "/etc/kube-lb/conf/kube-lb.conf"
 NOT_ALIKE = re.compile(
     r"\.(pem|crt|key)$|kubeconfig$|/etc/kubernetes/kubelet\.conf$|instance-config|^/etc/hosts$|kubeasz"
 )
+OPTIONS = {LabLayout.kubeasz: ["--network=calico-vxlan", "--dns-cache"]}
 LAYOUTS = [pytest.param(each, marks=() if each is LabLayout.kubeasz else pytest.mark.long) for each in LabLayout]
 
 
 @pytest.fixture(scope="module", params=LAYOUTS)
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
     masters = ["--masters", "2"] if request.param is LabLayout.kubeasz else []
-    with adopted(request.param, tmp_path_factory.mktemp("home"), [], ["--workers", "4", *masters]) as found:
+    options = OPTIONS.get(request.param, [])
+    with adopted(request.param, tmp_path_factory.mktemp("home"), options, ["--workers", "4", *masters]) as found:
         found.put_on_standby(*sorted(found.hosts.keys() & {"m2", "n3", "n4"}))
         yield found
 
@@ -102,7 +104,8 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     assert "Client rotation is on" in cluster.shell("n3", "journalctl -u kubelet")
     old_keys = {text for text in after["n1"].values() if re.search("PRIVATE KEY|key-data|token:", text)}
     assert old_keys
-    assert old_keys.isdisjoint(after["n3"].values())
+    # All nodes log in to etcd with the one key of Calico.
+    assert [path for path, text in after["n3"].items() if text in old_keys and "calico" not in path] == []
     nodes = json.loads(cluster.kubectl("get", "nodes", "n1", "n3", "-o", "json"))["items"]
     assert len({general(json.dumps([n["metadata"]["labels"], n["status"]["addresses"]])) for n in nodes}) == 1
 
@@ -121,7 +124,7 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     assert cluster.hosts["n2"].exec(["pgrep", "kubelet|pause"], check=False).out == ""
     assert not re.search(r":[68]443\b", cluster.shell("n2", "ss -ltn"))
     for name in ("n1", "n3"):
-        routes = end[name][ROUTES] + cluster.shell(name, "ip route")
+        routes = end[name].get(ROUTES, "") + cluster.shell(name, "ip route")
         assert not any(f"via {cluster.hosts[left].address}" in routes for left in ("n2", "n4"))
     assert "n4" not in end["m1"]["/etc/hosts"]
     code, result = cluster.json("adopt", "--refresh", "--name", "prod")
@@ -169,6 +172,7 @@ def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign
     assert writer.figures["written"] > writer.figures["seconds"], writer.figures
     status = cluster.does("status")
     assert ([member["name"] for member in status["etcd"]["members"]], status["problems"]) == (["m2"], [])
+    assert cluster.start_pod_and_resolve("n1")
     entries = cluster.does("add-node", "n4", "--plan")["plan"]["entries"]
     assert names("\n".join(entries["hosts"])) == {"scaler.local", "m2", "n1", "n3", "n4"}
 
@@ -204,7 +208,7 @@ def remove_the_first_master(cluster: Foreign) -> None:
     # A client that scaler does not know; it ends with m1's API server.
     agent = f"import socket\nwhile True: socket.create_connection(('{m1}', 6443)).recv(1)"
     cluster.hosts["n1"].exec(["systemd-run", "--unit=agent", "--collect", "python3", "-c", agent])
-    credentials = "find /etc/kubernetes /root/.kube /var/lib/kubelet/pki -type f 2>/dev/null || true"
+    credentials = "find /etc/kubernetes /etc/calico /root/.kube /var/lib/kubelet/pki -type f 2>/dev/null || true"
     before = set(cluster.shell("m1", credentials).split())
     removed = cluster.does("remove-master", "m1", "--yes")
     assert [path.read_text() for path in own] == moved
@@ -219,7 +223,7 @@ def remove_the_first_master(cluster: Foreign) -> None:
     assert in_kubeasz(cluster) == {"etcd": ["m2"], "kube_master": ["m2"], "kube_node": ["n1", "n3"]}
     assert "create_kctl_cfg" in removed["later"]["kubeasz"]
     assert ":6443" not in cluster.shell("m1", "ss -ltn")
-    for left in ("node-routes.service", "/var/lib/etcd", "/etc/systemd/system/kube-scheduler.service"):
+    for left in ("/var/lib/etcd", "/etc/systemd/system/kube-scheduler.service"):
         assert left in removed["later"]["m1"]
 
 

@@ -9,9 +9,10 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.lab.layout import Lab
-from scaler.lab.layouts import LabLayout, build
+from scaler.lab.layouts import Choices, LabLayout, LabProxyMode, LabRuntime, build, combinations
 from scaler.lab.layouts.model import read
 from scaler.lab.layouts.quirks import with_quirks
+from scaler.lab.networks import LabNetwork
 from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
 from tests.servers.certificates import ADDRESS, NOW, Case, Presenter
 from tests.unit.gateways.test_trust import client
@@ -60,3 +61,28 @@ def test_the_api_server_has_a_valid_certificate_that_openssl_refuses(tmp_path: P
     with Presenter(tmp_path, pair) as server:
         assert client(server, Case(pair, ca.certificate)).version()
     assert server.connections == 2
+
+
+@pytest.mark.parametrize("name", LabLayout)
+def test_a_network_daemonset_replaces_the_bridge_and_its_routes(name: LabLayout) -> None:
+    layout = read(name, Choices(LabNetwork.calico_bgp))
+    assert [each for each in (*layout.files, *layout.units) if re.search("routes|/cni/", each)] == []
+    assert any("calico" in each.key for each in layout.certificates) is (name is LabLayout.kubeasz)
+
+
+@pytest.mark.parametrize(
+    ("layout", "choices", "message"),
+    [
+        (None, Choices(dns_cache=True), "need --layout"),
+        (None, Choices(LabNetwork.calico_ipip), "m1 .* ipip"),
+        (LabLayout.cby, Choices(LabNetwork.calico_policy), "calico-policy"),
+        (LabLayout.cby, Choices(proxy_mode=LabProxyMode.nftables), "no mode nftables"),
+        (LabLayout.opt_kubernetes, Choices(runtime=LabRuntime.docker), "no dockershim"),
+        (LabLayout.opt_kubernetes, Choices(proxy_mode=LabProxyMode.ipvs), "m1 .* ip_vs"),
+    ],
+)
+def test_a_cluster_that_could_not_start_is_refused(
+    tmp_path: Path, layout: LabLayout | None, choices: Choices, message: str
+) -> None:
+    with pytest.raises(InputError, match=message):
+        combinations.check(layout, choices, "1.30.14", ["m1"], tmp_path)
