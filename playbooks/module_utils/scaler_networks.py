@@ -9,10 +9,10 @@ from typing import Collection
 
 import scaler_module
 
-# Links of Calico, flannel, Cilium and kube-proxy. The host's end of a pod's link is removed with the pod.
+# Links of Calico, flannel, Cilium, kube-proxy and NodeLocal DNSCache. The link of a pod is removed with the pod.
 LINKS = re.compile(
     r"cali[0-9a-f]{11}|vxlan(?:-v6)?\.calico|wireguard\.cali|wg-v6\.cali|bpf(?:in|out|nat)\.cali"
-    r"|flannel(?:-v6)?\.\d+|flannel-wg(?:-v6)?|cilium_\w+|lxc_health|kube-ipvs0"
+    r"|flannel(?:-v6)?\.\d+|flannel-wg(?:-v6)?|cilium_\w+|lxc_health|kube-ipvs0|nodelocaldns"
 )
 # The bridge that CNI's plugin makes for flannel's pods.
 BRIDGE = "cni0"

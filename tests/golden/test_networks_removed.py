@@ -33,6 +33,7 @@ NETWORKS = """
     ip link add flannel.1 type bridge
     ip link add cni0 type bridge
     ip link add kube-ipvs0 type bridge
+    ip link add nodelocaldns type bridge
     ip link add cali0123456789a type bridge
     ip route add 10.244.7.0/26 via 192.0.2.32 proto bird
     ip route add blackhole 10.244.1.0/26 proto bird

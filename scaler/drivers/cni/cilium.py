@@ -47,7 +47,8 @@ class Cilium(Plain):
         if encrypts:
             modules["wireguard"] = f"{what}'s encryption"
         proxy = "in place of kube-proxy" if replaces else "beside kube-proxy"
-        cidrs = tuple(conf.get("cluster-pool-ipv4-cidr", "").split()) if _ipam(conf) == "cluster-pool" else ()
+        pools = " ".join(conf.get(f"cluster-pool-{family}-cidr", "") for family in ("ipv4", "ipv6"))
+        cidrs = tuple(pools.split()) if _ipam(conf) == "cluster-pool" else ()
         tunnels: Literal["never", "across subnets", "always"] = "always" if tunnel else "never"
         direct = not tunnel and conf.get("auto-direct-node-routes", "false") == "true"
         return Network(
@@ -55,7 +56,7 @@ class Cilium(Plain):
             needs=Needs(modules=modules, kernel=kernel, kernel_for=what),
             # This is the MTU of the link: Cilium subtracts the tunnel's headers itself.
             mtu=int(mtu) if (mtu := conf.get("mtu", "")).isdigit() else 0,
-            cidrs=cidrs or ((clients.cluster.settings.pod_cidr,) if _ipam(conf) == "kubernetes" else ()),
+            cidrs=cidrs or (clients.cluster.settings.pod_networks if _ipam(conf) == "kubernetes" else ()),
             tunnels=tunnels,
             one_link=direct and conf.get("direct-routing-skip-unreachable", "false") != "true",
             replaces_proxy=replaces,
