@@ -20,6 +20,9 @@
         # Some installers have the CNI plugins among other programs.
         filled_by_pods: "{{ _filled.network | reject('in', [] if '/cni' in cni_bin_dir else [cni_bin_dir]) | list }}"
         directories: "{{ _created_by_node + scaler_model.directories | default([]) }}"
+        users: "{{ scaler_model.users | default([]) }}"
+        groups: "{{ scaler_model.groups | default([]) }}"
+        owners: "{{ scaler_model.owners | default({}) }}"
         files: "{{ scaler_model.files }}"
         units: "{{ scaler_model.units | default([]) }}"
       register: _worker_bundle

@@ -22,8 +22,12 @@ description:
 options:
   files: {description: Files, type: list, elements: dict, default: []}
   units: {description: 'Units in the order in which they start ({name}). A start is waited for, with {start_seconds} for
-          that long at most: one that is at it then goes on by itself', type: list, elements: dict, default: []}
+          that long at most: one that is at it then goes on by itself. With {may_fail} a failed start is no error',
+          type: list, elements: dict, default: []}
   users: {description: 'System users to create first ({name, home})', type: list, elements: dict, default: []}
+  groups: {description: System groups to create first, type: list, elements: str, default: []}
+  owners: {description: 'For new directories that do not belong to root, {owner, group} by path', type: dict,
+           default: {}}
   payload: {description: Archive on the host with what was missing, type: str}
   sent: {description: 'Directory that may have an archive that was sent ahead; with present it is used, and removed',
          type: str}
@@ -332,6 +336,7 @@ class Bundle:
         self.here: Set[str] = set()
         self.made: List[str] = []
         self.new_users: List[str] = []
+        self.new_groups: List[str] = []
         self.notices: List[str] = []
 
     def fail(self, message: str, **more: object) -> NoReturn:
@@ -342,7 +347,7 @@ class Bundle:
             with contextlib.suppress(OSError):
                 Path(directory).rmdir()
         if self.staged:
-            remove_users(self.new_users)
+            remove_accounts(self.new_users, self.new_groups)
         self.module.fail_json(msg="\n".join([message, *self.notices]), **more)
         raise SystemExit(1)
 
@@ -438,7 +443,15 @@ class Bundle:
         return state
 
     def make_users(self) -> None:
-        """Make the system users that files will belong to."""
+        """Make the system groups and users that files and units name."""
+        for name in self.module.params["groups"]:
+            try:
+                grp.getgrnam(name)
+            except KeyError:
+                self.new_groups.append(name)
+                done = run(["groupadd", "--system", name])
+                if done.returncode != 0:
+                    self.fail(f"group {name} cannot be created: {done.stderr.strip()}")
         for user in self.module.params["users"]:
             try:
                 pwd.getpwnam(user["name"])
@@ -578,6 +591,8 @@ class Bundle:
             self.must_lead_somewhere(directory)
             directory.mkdir(mode=0o755)
             self.made.append(str(directory))
+            if str(directory) in self.module.params["owners"]:
+                os.chown(str(directory), *owner_of(self.module.params["owners"][str(directory)]))
 
     def must_lead_somewhere(self, path: Path) -> None:
         """End where ``path`` is a link to nothing."""
@@ -592,6 +607,8 @@ class Bundle:
         receipt = self.read_receipt() or {"files": {}, "units": [], "directories": [], "before": before}
         receipt["directories"] += self.made
         receipt["users"] = [*receipt.get("users", ()), *self.new_users]
+        if self.new_groups:
+            receipt["groups"] = [*receipt.get("groups", ()), *self.new_groups]
         for file in changed:
             dest = Path(file["dest"])
             if file["dest"] in receipt["files"]:
@@ -665,7 +682,7 @@ class Bundle:
             verb = "start" if name not in restart else "reload" if active and reload else "restart"
             acted.append(name)
             why = act(verb, name, float(unit.get("start_seconds", 0)))
-            if why:
+            if why and not unit.get("may_fail"):
                 self.fail(f"{name} does not start: {why}", log=log_of(name))
         return acted
 
@@ -745,7 +762,7 @@ class Bundle:
         for unit in receipt["units"]:
             if unit["active"]:
                 systemctl("start", unit["name"])
-        remove_users(receipt.get("users", []))
+        remove_accounts(receipt.get("users", []), receipt.get("groups", []))
         self.receipt.unlink()
         written.forget(sorted(files))
         with contextlib.suppress(OSError):
@@ -789,10 +806,12 @@ def kept_name(dest: str) -> str:
     return hashlib.sha256(dest.encode()).hexdigest()
 
 
-def remove_users(names: List[str]) -> None:
-    """Remove the system users that were made for the files."""
-    for name in names:
+def remove_accounts(users: List[str], groups: List[str]) -> None:
+    """Remove the system users and groups that were made for the bundle."""
+    for name in users:
         run(["userdel", name])
+    for name in groups:
+        run(["groupdel", name])
 
 
 def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:

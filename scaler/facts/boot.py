@@ -18,7 +18,8 @@ BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 class CurrentBoot(Value):
     """A host's boot. ``required`` is None if its system cannot say whether it needs a reboot, or was not queried.
 
-    ``disabled`` are the units that run and are not enabled, ``swaps`` what would switch swap on that is off now.
+    ``disabled`` are the units that run and do not start at boot, ``static`` such units without an [Install] section.
+    ``swaps`` is what would switch swap on that is off now.
     """
 
     boot_id: str
@@ -26,6 +27,7 @@ class CurrentBoot(Value):
     stopping: bool = False
     required: bool | None = None
     disabled: tuple[str, ...] = ()
+    static: tuple[str, ...] = ()
     swaps: tuple[str, ...] = ()
 
     @property

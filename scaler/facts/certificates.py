@@ -78,7 +78,7 @@ class HostCertificates(Value):
     """The services of a host, and the files with certificates by their real paths.
 
     With ``unfinished``, a renewal has begun there and not ended; ``renewed`` are the fingerprints that it has changed.
-    ``signing_keys`` are the files with which the controller manager signs.
+    ``signing_keys`` are the files with which the controller manager signs, ``of_network`` those of the CNI plugin.
     """
 
     host: str = ""
@@ -86,6 +86,7 @@ class HostCertificates(Value):
     files: dict[str, _File]
     services: dict[str, HostService] = Field(default={})
     signing_keys: tuple[str, ...] = ()
+    of_network: tuple[str, ...] = ()
     unfinished: bool = False
     renewed: tuple[str, ...] = ()
 

@@ -45,6 +45,7 @@ class _CredentialFiles(Value):
     """Kubeconfigs, keys and certificates by path, without their secrets."""
 
     files: dict[str, str]
+    of_network: tuple[str, ...] = ()
 
 
 class Credential(NamedTuple):
@@ -88,33 +89,42 @@ def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, sp
 
     ``spared`` is the kubeconfig that scaler itself uses, if it runs on this host.
     """
-    return judge(_read(ssh, host, parts, *OF_OTHERS), parts, identity, spared=spared)
+    found = _read(ssh, host, parts, *OF_OTHERS)
+    return judge(found.files, parts, identity, spared=spared, of_network=found.of_network)
 
 
 def certificates_of(ssh: Ssh, host: Host, parts: Parts, user: str) -> set[x509.Certificate]:
     """Return the certificates of ``user`` on ``host``, in files of their own or in kubeconfigs."""
-    files = _read(ssh, host, parts)
+    files = _read(ssh, host, parts).files
     configs = filter(None, (_parse_kubeconfig(path, text, files) for path, text in files.items()))
     found = bundles.certificates("\n".join([*files.values(), *(pem for each in configs for pem, _ in each.users)]))
     return {each for each in found if f"CN={user}" in {name.rfc4514_string() for name in each.subject}}
 
 
-def _read(ssh: Ssh, host: Host, parts: Parts, *more: str) -> dict[str, str]:
+def _read(ssh: Ssh, host: Host, parts: Parts, *more: str) -> _CredentialFiles:
     places = [*OF_NODES, *more, parts.directory, parts.certificates]
     request = {"places": list(dict.fromkeys(places)), "files": [*parts.kubeconfigs, parts.key]}
-    result = host_script.read(
+    return host_script.read(
         ssh, host, "credentials.read", request, _CredentialFiles, failed="its credentials could not be read"
     )
-    return result.files
 
 
-def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> HostCredentials:
+def judge(
+    files: Mapping[str, str],
+    parts: Parts,
+    identity: ClusterIdentity,
+    *,
+    spared: str = "",
+    of_network: Iterable[str] = (),
+) -> HostCredentials:
     """Find the credentials among ``files``, and separate the node's own from the others.
 
     The node's own are the kubeconfigs that its kubelet and kube-proxy use, the keys that these name, the keys that the
     kubelet manages, and kubeconfigs in the directories of nodes that are for this cluster alone. A cluster is
     identified by its CA or, without one, by its server. If a control plane or etcd also runs on the host, none of the
     files counts as the node's own, since these components may use them, too.
+
+    ``of_network`` are the files that the CNI configuration names; their keys in a node's directories are its own.
     """
     configs = {path: config for path, text in files.items() if (config := _parse_kubeconfig(path, text, files))}
     named = [configs[path] for path in parts.kubeconfigs if path in configs]
@@ -126,6 +136,8 @@ def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, 
     own = {path for path in parts.kubeconfigs if path in configs}
     own |= {path for config in named for _, paths in config.users for path in paths}
     own |= {path for path, text in files.items() if _PRIVATE in text and _is_kubelets(path, parts)}
+    keys = (path for path in of_network if _PRIVATE in files.get(path, ""))
+    own |= {path for path in keys if _below(path, OF_NODES) or "/etc/calico/" in path}
     others = {}
     for path, config in configs.items():
         ours = identity.signs(config.clusters)

@@ -35,6 +35,8 @@ def _normal(path: str) -> str:
 
 
 HostPath = Annotated[str, AfterValidator(_normal)]
+_Unit = Annotated[str, Field(pattern=r"^\w[\w.@-]*\.(service|socket)$")]
+_Owner = Annotated[str, Field(pattern=r"^[\w-]+:[\w-]+$")]
 
 
 class NodeValues(NamedTuple):
@@ -121,7 +123,9 @@ class WorkerModel(Value):
     reference: str
     verified: tuple[str, ...] = ()
     undecided: tuple[str, ...] = ()
-    units: tuple[Annotated[str, Field(pattern=r"^\w[\w.@-]*\.(service|socket)$")], ...]
+    # Started before ``units``. They set rules in the kernel and end, which systemd may count as a failure.
+    setup_units: tuple[_Unit, ...] = Field(default=(), exclude_if=lambda units: not units)
+    units: tuple[_Unit, ...]
     kubelet: Kubelet
     kube_proxy: Client | None = None
     control_plane: ControlPlane = ControlPlane()
@@ -135,6 +139,7 @@ class WorkerModel(Value):
     packages: dict[HostPath, str] = Field(default={})
     programs: dict[HostPath, Program] = Field(default={})
     files: dict[HostPath, ModelFile] = Field(default={})
+    owners: dict[HostPath, _Owner] = Field(default={}, exclude_if=lambda owners: not owners)
     pod_files: dict[HostPath, PodFile] = Field(default={}, exclude_if=lambda files: not files)
     ignored: tuple[HostPath, ...] = ()
     # Never part of a plan's output or a journal: the operator may have provided secrets.

@@ -502,3 +502,21 @@ def test_a_unit_runs_the_modules_interpreter_only_on_a_host_without_python3(
     assert asked(unit, state="present")["changed"] is True
     assert (tmp_path / "x.service").read_text() == f"ExecStart={python3 if has_python3 else sys.executable} x"
     assert asked(unit, state="present")["changed"] is False
+
+
+def test_a_new_group_goes_with_the_bundle_and_a_unit_that_may_fail_stops_nothing(
+    tmp_path: Path, asked: Any, module: ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    groups = tmp_path / "groups"
+    (groups / "root").mkdir(parents=True)
+    systemctl = 'echo ActiveState=failed; [ "$1" != start ]'
+    for name, line in {"groupadd": 'mkdir "$2"', "groupdel": 'rmdir "$1"', "systemctl": systemctl}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\ncd {groups}\n{line}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setattr(module, "KNOWN", tmp_path / "known")
+    units = [{"name": "rules.service", "may_fail": True}]
+    assert "failed" not in asked(mine(tmp_path / "x", ""), state="present", groups=["root", "no-such"], units=units)
+    assert {each.name for each in groups.iterdir()} == {"root", "no-such"}
+    asked(state="absent", pods=False)
+    assert {each.name for each in groups.iterdir()} == {"root"}

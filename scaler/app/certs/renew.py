@@ -111,6 +111,7 @@ def _plan(
     )
     broken, without_api = _diagnose(session, selection, changed) if changed or selection.left else ([], False)
     warnings = [*_left_warnings(renewal), *_outage_warnings(cluster, renewal, broken), *runtimes.values()]
+    warnings += _network_warnings(selection)
     plan = renew_certificates.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
@@ -294,6 +295,16 @@ def _why_left(left: Iterable[DueCertificate]) -> Iterator[str]:
         named = ", ".join(paths[:_NAMED]) + (f" and {len(paths) - _NAMED} more" if paths[_NAMED:] else "")
         hosts, ends = shown(host_list(each.host for each in own)), min(each.ends for each in own)
         yield f"not renewed, first end {ends:%Y-%m-%d}: {named} on {hosts}: {reason}"
+
+
+def _network_warnings(selection: _Selection) -> Iterator[str]:
+    due = (each.entry for each in selection.due)
+    if entries := [each for each in due if each.what in selection.read.found[each.host].of_network]:
+        yield (
+            f"the CNI plugin's {', '.join(sorted({each.what for each in entries}))} is renewed only on the hosts. If a "
+            "Secret such as calico-etcd-secrets has a copy, put the new file into it and restart its pods before "
+            f"{min(each.ends for each in entries):%Y-%m-%d}"
+        )
 
 
 def _left_warnings(renewal: Renewal) -> Iterator[str]:

@@ -166,8 +166,7 @@ def _warnings(name: str, found: CurrentBoot | ScalerError, node: Node | None) ->
     if node and node.spec.unschedulable:
         yield f"{name} is cordoned, and stays cordoned"
     if not isinstance(found, ScalerError):
-        yield from (
-            f"{name}: {unit} runs, but may not start at boot: systemctl enable {unit}" for unit in found.disabled
-        )
+        for verb, units in (("enable", found.disabled), ("add-wants multi-user.target", found.static)):
+            yield from (f"{name}: {unit} runs, but may not start at boot: systemctl {verb} {unit}" for unit in units)
         if node and found.swaps:
             yield f"{name}: its kubelet may not start, since a boot switches swap on: {', '.join(found.swaps)}"

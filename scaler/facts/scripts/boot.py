@@ -12,9 +12,12 @@ from scaler.facts.scripts.common import (
     PROGRAMS_IN,
     Json,
     output,
+    processes,
     read_text,
 )
 
+RUNTIMES = ("containerd", "crio", "dockerd", "cri-dockerd")
+STARTED_BY = ("WantedBy", "RequiredBy", "BoundBy", "TriggeredBy")
 # Files that a unit loads at boot.
 SAVED_RULES = {"netfilter-persistent": "/etc/iptables/rules.v4", "iptables": "/etc/sysconfig/iptables"}
 
@@ -120,17 +123,31 @@ def reboot_required() -> Optional[bool]:
     return False if shutil.which("dpkg") or shutil.which("zypper") else None
 
 
+def unit_states(units: Iterable[str]) -> List[Dict[str, str]]:
+    shown = output("systemctl", "show", "--property=Id,ActiveState,UnitFileState," + ",".join(STARTED_BY), "--", *units)
+    return [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in shown.split("\n\n")]
+
+
+def starts_at_boot(state: Dict[str, str], *seen: str) -> bool:
+    """Return whether a unit is enabled, or is started by one that starts at boot."""
+    if state.get("UnitFileState") not in ("disabled", "static") or state["Id"] == "multi-user.target":
+        return True
+    others = {name for key in STARTED_BY for name in state.get(key, "").split()}.difference(seen)
+    return bool(others) and any(starts_at_boot(each, state["Id"], *seen) for each in unit_states(others))
+
+
 def current(*, ask: bool) -> Json:
-    units = [name + ".service" for name in (*COMPONENTS, "haproxy", "nginx", "kube-lb")]
-    shown = output("systemctl", "show", "--property=Id,ActiveState,UnitFileState", *units).split("\n\n")
-    states = [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in shown]
+    programs = (*COMPONENTS, *RUNTIMES, "flanneld", "haproxy", "nginx", "kube-lb")
+    units = {name + ".service" for name in programs} | {each.unit() for each in processes(RUNTIMES) if each.on_host()}
+    manual = [
+        s for s in unit_states(sorted(units - {""})) if s.get("ActiveState") == "active" and not starts_at_boot(s)
+    ]
     return {
         "boot_id": read_text("/proc/sys/kernel/random/boot_id").strip(),
         "machine_id": read_text("/etc/machine-id").strip(),
         "stopping": output("systemctl", "is-system-running").strip() == "stopping",
         "required": reboot_required() if ask else None,
-        "disabled": [
-            s["Id"] for s in states if (s.get("ActiveState"), s.get("UnitFileState")) == ("active", "disabled")
-        ],
+        "disabled": [each["Id"] for each in manual if each["UnitFileState"] == "disabled"],
+        "static": [each["Id"] for each in manual if each["UnitFileState"] == "static"],
         "swaps": [] if lines("/proc/swaps")[1:] else list(swaps()),
     }

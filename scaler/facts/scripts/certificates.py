@@ -41,6 +41,7 @@ EMBEDDED = re.compile(
 PATH = re.compile(r"(?:^|[\s=:,\"'\[])-?(/[\w.@+/-]+|[\w.@+/][\w.@+/-]*(?:\.pem|\.crt|\.conf|config|\.yaml))(?![\w.])")
 NOT_READ = re.compile(r"/(proc|sys|dev|var/log|etc/ssl/certs|etc/pki/(ca-trust|tls/certs)|usr/share/ca-certificates)/")
 SIGNING_KEY = re.compile(r"--cluster-signing[\w-]*-key-file[=\s]\s*[\"']?(/[^\s\"'\\]+)")
+NETWORK = "/etc/cni/net.d"
 # A script, its environment file, a configuration, a kubeconfig, a certificate.
 DEPTH = 5
 CLOCK_BOOTTIME = 7
@@ -95,6 +96,20 @@ def named_in(text: str, directory: str) -> List[str]:
     """Return the paths in ``text``, outside of its comments; a relative one is below ``directory``."""
     settings = re.sub(r"(?m)^[ \t]*[#;].*$", "", text)
     return [os.path.normpath(os.path.join(directory, path)) for path in PATH.findall(settings)]
+
+
+def named_by_network(directories: List[str]) -> List[str]:
+    """Return the CNI configuration in use, which is the first by name, and the files that it names."""
+    every = sorted(path for each in directories for path in glob.glob(each + "/*"))
+    paths = [path for path in every if path.endswith((".conf", ".conflist", ".json"))][:1]
+    for path in paths:
+        text = text_of(path)
+        if not re.search("-----BEGIN|^#!", text):
+            named = set(named_in(text, os.path.dirname(path))).difference(paths)
+            paths += sorted(
+                each for each in named if os.path.isfile(each) and not each.endswith((".log", ".lock", ".pid"))
+            )
+    return paths
 
 
 def find_files(paths: Dict[str, List[str]], deepest: int = DEPTH) -> Json:
@@ -234,7 +249,10 @@ def read(others: List[str], etcd_client: List[str]) -> Json:
             "runtimes": sorted(runtimes.intersection(restarted_with(unit))) if unit else [],
             "served": list(served(name, process, etcd_client)) if process and name in SERVERS else [],
         }
-    return dict(read_files(paths, others, RECORDS), services=found, signing_keys=keys)
+    # A DaemonSet writes the files beside its configuration again at each start.
+    of_network = [path for path in named_by_network([NETWORK]) if not path.startswith(NETWORK)]
+    files = read_files(paths, [*others, *map(glob.escape, of_network)], RECORDS)
+    return dict(files, services=found, signing_keys=keys, of_network=of_network)
 
 
 def read_keys(paths: List[str]) -> Json:

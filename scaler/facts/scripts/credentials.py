@@ -6,6 +6,7 @@ import os
 import re
 from typing import Iterator, List
 
+from scaler.facts.scripts.certificates import named_by_network
 from scaler.facts.scripts.common import (
     SKIPPED,
     Json,
@@ -30,10 +31,10 @@ def paths(files: List[str], places: List[str]) -> Iterator[str]:
 
 def read(files: List[str], places: List[str]) -> Json:
     """Read ``files``, and search ``places``, which are directories or patterns of them."""
-    found = {}
-    for path in paths(files, places):
+    found, of_network = {}, named_by_network([place for place in places if place.endswith("/cni/net.d")])
+    for path in paths(files + of_network, places):
         with contextlib.suppress(UnicodeDecodeError):
             text = small_file(path).decode()
             if PEM.search(text) or KUBECONFIG.search(text):
                 found[path] = SECRET.sub(r"\1hidden", KEY.sub(r"\1hidden\2", text))
-    return {"files": found}
+    return {"files": found, "of_network": of_network}

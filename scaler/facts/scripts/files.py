@@ -5,17 +5,22 @@ secrets are requested for a new master.
 """
 
 import base64
+import contextlib
 import functools
 import glob
+import grp
 import ipaddress
 import os
+import pwd
 import re
 import shutil
-from typing import List, Set
+from typing import Dict, Iterator, List, Set, Tuple
 
 from scaler.facts.scripts.common import (
     CERTIFICATE,
+    COMPONENTS,
     LARGEST,
+    PROGRAMS_IN,
     Json,
     Process,
     components,
@@ -26,6 +31,7 @@ from scaler.facts.scripts.common import (
     read_bytes,
 )
 
+ENABLED = "/etc/systemd/system/*.wants/*.service"
 KUBERNETES = ("kubelet", "kube-proxy")
 # What a program uses although no file names it.
 HELPERS = {
@@ -54,9 +60,10 @@ TUNING = (
 PATH = re.compile(r"(?:^|[\s=\"',\[])[-+!@]?((?:/[\w.@+*-]+)+)", re.MULTILINE)
 # Settings that name directories of which all files count.
 WHOLE = re.compile(
-    r"(?:config_path|bin_dirs?|cni-bin-dir|config-dir|staticPodPath|pod-manifest-path)\W+?(/[\w./:@+-]+)"
+    r"(?:config_path|bin_dir\b|cni-bin-dir|config-dir|staticPodPath|pod-manifest-path)\W+?(/[\w./:@+-]+)"
 )
-NETWORKS = re.compile(r"(?:\bconf_dir|cni-conf-dir)\W+?(/[\w./@+-]+)")
+WHOLE_LIST = re.compile(r"\b(?:bin_dirs|plugin_dirs|hooks_dir)\s*=\s*(\[[^\]]*)")
+NETWORKS = re.compile(r"(?:\bconf_dir|\bnetwork_dir|cni-conf-dir)\W+?(/[\w./@+-]+)")
 OF_THE_HOST = re.compile(
     r"/(proc|sys|dev|run|var/run|tmp|etc/ssl/certs|etc/pki|etc/ca-certificates)(/|$)"
     r"|/etc/(resolv\.conf|hosts|hostname|machine-id|fstab|localtime|os-release|passwd|group|shadow)$"
@@ -136,11 +143,35 @@ def field(name: str, text: str) -> str:
     return "".join(re.findall(r"(?<![\w-])%s\"?:\s*[\"']?([^\s\"',}]+)" % name, uncommented(text))[:1])
 
 
+def properties(unit: str) -> Dict[str, str]:
+    names = "FragmentPath,DropInPaths,ActiveState,Requires,Requisite,BindsTo,TriggeredBy"
+    shown = query("systemctl", "show", "--property=" + names, "--", unit)
+    return dict(dict.fromkeys(names.split(","), ""), **dict(re.findall(r"(?m)^(\w+)=(.*)$", shown)))
+
+
+def enabled_services() -> Iterator[Tuple[str, str]]:
+    """Yield each enabled service with its text and that of its scripts."""
+    for unit in sorted(glob.glob(ENABLED)):
+        text = uncommented(text_of(unit))
+        named = map(text_of, PATH.findall(" ".join(re.findall(r"(?m)^ExecStart=.*", text))))
+        yield os.path.basename(unit), uncommented("\n".join([text, *(each for each in named if "\0" not in each)]))
+
+
+def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:
+    """Yield the paths that do not belong to root, each with USER:GROUP."""
+    for path in paths:
+        with contextlib.suppress(KeyError, OSError):
+            found = os.stat(path)
+            if found.st_uid or found.st_gid:
+                yield path, "%s:%s" % (pwd.getpwuid(found.st_uid).pw_name, grp.getgrgid(found.st_gid).gr_name)
+
+
 class Collector:
     """The units, files and programs that were found so far."""
 
-    def __init__(self, *, secrets: bool) -> None:
-        self.secrets = secrets
+    def __init__(self, *, secrets: bool, of_node: bool = False) -> None:
+        self.secrets, self.of_node = secrets, of_node
+        self.setup_units: List[str] = []
         self.units: List[str] = []
         self.directories: Set[str] = set()
         self.files: Json = {}
@@ -161,13 +192,23 @@ class Collector:
             self.add_all(path)
         self.follow(line)
 
-    def add_unit(self, name: str) -> None:
-        shown = query("systemctl", "show", "-p", "FragmentPath", "-p", "DropInPaths", "-p", "Requires", name)
-        for socket in re.findall(r"[= ]((?!systemd-|dbus)[\w-]+\.socket)", shown):
-            self.add_unit(socket)
-        if name not in self.units:
-            self.units.append(name)
-            self.follow(shown)
+    def add_unit(self, name: str, *parents: str) -> None:
+        """Add a unit after its sockets and, on a node, after the services that it requires and no package has."""
+        if name in self.units or name in parents:
+            return
+        unit = properties(name)
+        for other in sorted(" ".join(unit[key] for key in ("Requires", "Requisite", "BindsTo", "TriggeredBy")).split()):
+            if re.fullmatch(r"(?!systemd-|dbus)[\w.-]+\.socket", other):
+                if properties(other)["ActiveState"] == "active":
+                    self.add_unit(other, name, *parents)
+            elif (
+                self.of_node and re.fullmatch(r"[\w.-]+\.service", other) and other.rpartition(".")[0] not in COMPONENTS
+            ):
+                path = properties(other)["FragmentPath"]
+                if path and not (OF_THE_HOST.match(path) or package_of(path)):
+                    self.add_unit(other, name, *parents)
+        self.units.append(name)
+        self.follow(unit["FragmentPath"] + " " + unit["DropInPaths"])
 
     def add_all(self, top: str) -> None:
         self.add(top)
@@ -219,6 +260,7 @@ class Collector:
 
     def follow(self, text: str) -> None:
         whole = [path for paths in WHOLE.findall(text) for path in paths.split(":")]
+        whole += PATH.findall(" ".join(WHOLE_LIST.findall(text)))
         if re.search(r"(?m)^kind: *Pod\b", text):
             # Other paths in a static pod are those of its container.
             whole, text = re.findall(r"hostPath:[\s{]+path: *[\"']?(/etc/(?!ssl|kubernetes\s)[\w./-]+)", text), ""
@@ -228,6 +270,17 @@ class Collector:
         for pattern in PATH.findall(text):
             for path in sorted(glob.glob(pattern)) if "*" in pattern else [pattern]:
                 self.add(path)
+
+    def add_api_rules(self) -> None:
+        """Add the enabled units that send the API's address to the masters with rules in the kernel."""
+        servers = " ".join(each["server"] for each in self.kubeconfigs.values())
+        addresses = "|".join(map(re.escape, re.findall(r"//(?!127\.)([\d.]+)", servers)))
+        for name, text in enabled_services() if addresses else ():
+            programs = re.findall(r"\b(ipvsadm(?= )|iptables(?= .*DNAT))", text)
+            if programs and name not in self.units + self.setup_units and re.search(r"\b(%s)\b" % addresses, text):
+                self.add_unit(name)
+                self.setup_units.append(self.units.pop())
+                self.follow(shutil.which(programs[0], path=PROGRAMS_IN) or "")
 
     def add_local_balancer(self) -> None:
         servers = " ".join(each["server"] for each in self.kubeconfigs.values())
@@ -243,11 +296,9 @@ class Collector:
         texts = uncommented("\n".join(each["text"] or "" for each in self.files.values()))
         for directory in NETWORKS.findall(texts) or ["/etc/cni/net.d"]:
             self.add_all(directory)
-        for unit in sorted(glob.glob("/etc/systemd/system/*.wants/*.service")):
-            text = uncommented(text_of(unit))
-            scripts = [text_of(path) for path in re.findall(r"(?m)^ExecStart=-?(/\S+)", text) if os.path.isfile(path)]
-            if any(ipaddress.ip_address(each) in pods for each in ROUTE.findall("\n".join([text, *scripts]))):
-                self.add_unit(os.path.basename(unit))
+        for name, text in enabled_services():
+            if any(ipaddress.ip_address(each) in pods for each in ROUTE.findall(text)):
+                self.add_unit(name)
 
     def add_tuning(self) -> None:
         for path in sorted(path for directory in TUNING for path in glob.glob(directory + "/*.conf")):
@@ -258,7 +309,8 @@ class Collector:
 
 def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool) -> Json:
     """Read the components with these ``names``, and ``paths``; with a ``pod_network`` also what sets that up."""
-    found, every = Collector(secrets=secrets), components(each for each in processes(names) if each.unit())
+    found = Collector(secrets=secrets, of_node="kubelet" in names)
+    every = components(each for each in processes(names) if each.unit())
     running = {name: every[name] for name in names if name in every}
     for each in running.values():
         found.add_service(each)
@@ -266,15 +318,17 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool)
         found.add_local_balancer()
         if pod_network:
             found.add_network(pod_network)
+        found.add_api_rules()
         found.add_tuning()
     for pattern in paths:
         for path in glob.glob(pattern):
             found.add(path, follow=False)
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
     return dict(
-        {key: value for key, value in vars(found).items() if key != "secrets"},
+        {key: value for key, value in vars(found).items() if key not in ("secrets", "of_node")},
         units=sorted(found.units, key=started_last.__contains__),
         directories=sorted(found.directories),
+        owners=dict(owners([*found.files, *found.directories])),
         commands={name: command(each) for name, each in running.items()},
         hosts=text_of("/etc/hosts"),
     )

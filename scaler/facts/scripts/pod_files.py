@@ -1,30 +1,17 @@
 """Find the files of a host that its CNI configuration names, and those that pods mount."""
 
-import glob
 import hashlib
 import itertools
 import os
 import re
 from typing import List
 
-from scaler.facts.scripts.certificates import certificates_in, named_in
+from scaler.facts.scripts.certificates import certificates_in, named_by_network
 from scaler.facts.scripts.common import LARGEST, Json
 from scaler.facts.scripts.files import WRITTEN, package_of, text_of
 
 # A directory with more files has data, not settings.
 MOST = 30
-
-
-def named_by_network(directories: List[str]) -> List[str]:
-    """Return the CNI configuration in use, which is the first by name, and the files that it names."""
-    every = sorted(path for each in directories for path in glob.glob(each + "/*"))
-    paths = [path for path in every if path.endswith((".conf", ".conflist", ".json"))][:1]
-    for path in paths:
-        text = text_of(path)
-        if not re.search("\0|-----BEGIN|^#!", text):
-            named = set(named_in(text, os.path.dirname(path))).difference(paths)
-            paths += sorted(each for each in named if os.path.isfile(each) and not WRITTEN.search(each))
-    return paths
 
 
 def files_in(top: str) -> List[str]:
@@ -43,6 +30,7 @@ def describe(path: str, own_values: List[str]) -> Json:
     return {
         "digest": hashlib.sha256(text.encode("latin-1")).hexdigest(),
         "installed": os.path.isdir(path) or len(text) == LARGEST or text.startswith("\x7fELF"),
+        "is_pem": text.startswith("-----BEGIN"),
         "has_key": "PRIVATE KEY" in text,
         "certificates": certificates_in(text)[:10],
         "has_own_values": bool(re.search(words, re.sub(r"(?s)-----BEGIN.*?-----END|[\w+/]{64,}", "", text))),

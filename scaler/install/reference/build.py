@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import stat
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
@@ -10,6 +11,7 @@ from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
 from scaler.install.reference.bundle import with_renewal
+from scaler.install.reference.units import known_owner
 from scaler.model import node_marks
 from scaler.model.backend_lines import is_backend
 from scaler.model.base import input_error
@@ -80,9 +82,10 @@ class _Builder:
         worker, general = self._worker, self._general
         files = {general(path): file for path, file in sorted(worker.files.items())}
         marks = node_marks.shared([each.node for each in (worker, *self._others)])
-        return WorkerModel(
+        model = WorkerModel(
             version=1,
             reference=worker.node.name,
+            setup_units=worker.found.setup_units,
             units=worker.found.units,
             kubelet=self._kubelet(),
             kube_proxy=self._proxy(),
@@ -104,6 +107,8 @@ class _Builder:
             },
             texts={path: "\n".join(self._lines(file.text)) for path, file in files.items() if file.text is not None},
         ).with_nodes(name for each in (worker, *self._others) for name in (each.node.name, *each.found.node_names))
+        owners = {general(path): known_owner(model, owner) for path, owner in sorted(worker.found.owners.items())}
+        return model.model_copy(update={"owners": {path: owner for path, owner in owners.items() if owner}})
 
     def _lines(self, text: str) -> Iterator[str]:
         routed = False
@@ -188,7 +193,7 @@ OPTIONAL = re.compile(r"/etc/modprobe\.d/|/etc/systemd/journald\.conf\.d/|.*/cri
 
 def differences(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
     """Yield a line for each file in which ``worker`` differs. Lines for other hosts, and renewal, may differ."""
-    found = (*_files(model, worker), *_programs(model, worker), *_servers(model, worker), *_others(model, worker))
+    found = (each for check in (_files, _programs, _servers, _owners, _others) for each in check(model, worker))
     return (f"{worker.node.name}: {path}: {what}" for path, what in found)
 
 
@@ -228,6 +233,16 @@ def _servers(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, s
         found = worker.found.kubeconfigs.get(path)
         if found and found.server != worker.values.fill(client.server) and client.kubeconfig not in model.ignored:
             yield path, f"names {found.server} where the model has {client.server}"
+
+
+def _owners(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
+    """Yield the files that a unit's user could not read on a new node."""
+    listed = set(map(worker.values.fill, (*model.owners, *model.ignored)))
+    for path, file in worker.found.files.items():
+        private = path in worker.found.kubeconfigs or not int(file.mode, 8) & stat.S_IROTH
+        owner = worker.found.owners.get(path)
+        if owner and private and path not in listed and known_owner(model, owner):
+            yield path, f"belongs to {owner} where the model has root"
 
 
 def _others(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:

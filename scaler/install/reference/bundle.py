@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from scaler.install.reference import binaries
+from scaler.install.reference import binaries, units
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 PLAYBOOK = "worker_from_model.yml"
 _LOADERS = {"systemd-modules-load.service": "/etc/modules", "systemd-sysctl.service": "/etc/sysctl"}
+_AT_BOOT = "/etc/systemd/system/multi-user.target.wants"
 _RENEWAL_FLAG = "--rotate-certificates"
 _RENEWAL_FIELD = re.compile(r"(?m)^([^#\n]*\brotateCertificates\"?: *)\w+")
 
@@ -49,11 +50,24 @@ def install_variables(
     # The kubelet replaces this link when it renews its certificate, and refuses to replace a file.
     files.append({"dest": values.fill(current_certificate(model)), "link": "kubelet-client-first.pem"})
     loaders = [unit for unit, place in _LOADERS.items() if any(path.startswith(place) for path in model.files)]
+    static = units.without_install(model)
+    files += [{"dest": f"{_AT_BOOT}/{unit}", "link": path} for unit, path in static.items()]
+    names = [*loaders, *model.setup_units, *model.units]
+    owners = {
+        values.fill(path): dict(zip(("owner", "group"), owner.split(":"), strict=True))
+        for path, owner in model.owners.items()
+    }
     return {
         "scaler_model": {
+            "users": [{"name": name, "home": "/"} for name in units.users(model)],
+            "groups": units.groups(model),
+            "owners": owners,
             "store": binaries.directory(),
-            "files": [{**file, "units": [*loaders, *model.units]} for file in files],
-            "units": [{"name": name, "enabled": name not in loaders} for name in (*loaders, *model.units)],
+            "files": [{**file, **owners.get(file["dest"], {}), "units": names} for file in files],
+            "units": [
+                {"name": name, "enabled": name not in {*loaders, *static}, "may_fail": name in model.setup_units}
+                for name in names
+            ],
             "directories": [values.fill(path) for path in model.directories],
             "wipe": [values.fill(path) for path in _emptied_directories(model)],
             "ctr": model.path_of("ctr"),

@@ -46,6 +46,8 @@ class ComponentFiles(Value):
     programs: dict[str, str] = Field(default={})
     packages: dict[str, str] = Field(default={})
     directories: tuple[str, ...] = ()
+    setup_units: tuple[str, ...] = ()
+    owners: dict[str, str] = Field(default={})
     hosts: str = ""
 
     @cached_property

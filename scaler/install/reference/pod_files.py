@@ -11,6 +11,7 @@ from collections import defaultdict
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from pydantic import Field
 
 from scaler.errors import PreflightError, ScalerError
@@ -23,6 +24,7 @@ from scaler.install.reference.found import FoundFile
 from scaler.model.base import Value
 from scaler.model.pods import Pod
 from scaler.model.worker_model import ModelFile, NodeValues, PodFile, is_plain_path
+from scaler.pki import bundles
 from scaler.pki.alike import identity
 from scaler.pki.certificates import alternative_names
 
@@ -60,9 +62,17 @@ class _File(Value):
 
     digest: str = Field(repr=False)
     installed: bool
+    is_pem: bool
     has_key: bool
     certificates: tuple[str, ...]
     has_own_values: bool
+
+    @property
+    def content(self) -> str:
+        """What nodes are compared by. ``certs renew`` signs a shared key once for each host."""
+        keys = (each.public_key() for each in bundles.certificates("\n".join(self.certificates)))
+        pems = (key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode() for key in keys)
+        return "".join(pems) if self.is_pem and self.certificates else self.digest
 
 
 class _Found(Value):
@@ -189,8 +199,8 @@ def _named(found: _Found, mounts: Sequence[_Mount], networks: Sequence[str]) -> 
 
 def compare(reference: PodNeeds, others: Sequence[PodNeeds]) -> dict[str, PodFile]:
     """Return the files of ``reference`` for its model. One that differs on all ``others`` is each node's own."""
-    digests = {path: {each.files[path].digest for each in others if path in each.files} for path in reference.needed}
-    return reference.decided({path: reference.files[path].digest in each for path, each in digests.items() if each})
+    found = {path: {each.files[path].content for each in others if path in each.files} for path in reference.needed}
+    return reference.decided({path: reference.files[path].content in each for path, each in found.items() if each})
 
 
 def describe(files: Mapping[str, PodFile]) -> str:

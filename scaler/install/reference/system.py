@@ -24,7 +24,7 @@ _PLACES = ("/etc", "/usr/local/bin", "/usr/local/sbin", "/root/.bashrc", "/root/
 # Every host has its own: name, accounts, disks, network and logs.
 IDENTITY = re.compile(
     r"/etc/(hostname|hosts|hostid|machine-(id|info)|fstab|crypttab|mtab|adjtime|resolv\.conf|ld\.so\.cache|\.[^/]*"
-    r"|(passwd|group|g?shadow|sub[ug]id)-?|ssh/ssh_host_.*|iscsi/initiatorname.*|udev/hwdb\.bin)$"
+    r"|(passwd|group|g?shadow|sub[ug]id)-?|ssh/ssh_host_.*|iscsi/initiatorname.*|docker/key\.json|udev/hwdb\.bin)$"
     r"|/etc/(network|netplan|NetworkManager/system-connections|sysconfig/network-scripts|systemd/network|lvm|nvme)/"
     r"|.*\.(pid|log([.-]\d+)*(\.(gz|xz|bz2|zst))?)$"
 )
@@ -42,7 +42,7 @@ class System(Value):
 def copied_paths(model: WorkerModel, reference: Host) -> list[str]:
     """Return the paths on ``reference`` that a new node gets from ``model``, has its own of, or is not to get."""
     paths = (*model.files, *model.programs, *model.ignored, *bundle.credentials(model).values())
-    return [*map(NodeValues(reference.name, reference.address).fill, paths), *model.units]
+    return [*map(NodeValues(reference.name, reference.address).fill, paths), *model.setup_units, *model.units]
 
 
 def warnings(

@@ -21,12 +21,13 @@ class DockerCluster(CertifiedCluster):
     """Docker depends on the services in ``required``, each with its host."""
 
     required: tuple[tuple[str, str], ...] = ()
+    of_network: tuple[str, ...] = ()
 
     def _read_host(self, host: str, records: str) -> dict[str, Any]:
         found = super()._read_host(host, records)
         for name in (name for on, name in self.required if on == host):
             found["services"][name]["runtimes"] = ["docker.service"]
-        return found
+        return {**found, "of_network": self.of_network}
 
 
 @pytest.fixture
@@ -90,3 +91,10 @@ def test_a_resumed_run_restarts_only_the_runtimes_of_its_plan(cluster: DockerClu
     cluster.fails.clear()
     cluster.required = ((host, "kube-proxy"),)
     assert run("runs", "resume", "--yes")["exit_code"] == code
+
+
+def test_the_plan_warns_that_a_secret_may_have_the_cni_plugins_certificate(cluster: DockerCluster) -> None:
+    cluster.end_in(7, ["w1"])
+    path = str(cluster.place("w1") / "kubelet-server-current.pem")
+    cluster.of_network = (path,)
+    assert naming(path, "Secret", f"{cluster.now + timedelta(days=7):%Y-%m-%d}") in renew()["plan"]["warnings"]

@@ -145,3 +145,16 @@ def test_certificates_are_found_in_every_form_and_other_text_stays() -> None:
             part in forms for part in parts
         )
         assert script.rewrite(text, lambda block: block) == text
+
+
+def test_the_cni_plugins_certificate_is_found_unless_its_daemonset_writes_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    own, generated = tmp_path / "calico.pem", tmp_path / "net.d/calico-tls/etcd-cert"
+    generated.parent.mkdir(parents=True)
+    for path in (own, generated):
+        path.write_bytes(pair("calico"))
+    (tmp_path / "net.d/10.conflist").write_text(f'["{own}", "{generated}"]')
+    monkeypatch.setattr(script, "NETWORK", str(tmp_path / "net.d"))
+    monkeypatch.setattr(script, "SERVICES", ())
+    assert list(script.read([], [])["files"]) == [str(own)]

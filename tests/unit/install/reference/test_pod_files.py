@@ -9,7 +9,6 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
-from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from scaler.adopt.workers import Workers, with_pod_files
 from scaler.errors import PreflightError
@@ -19,7 +18,8 @@ from scaler.install.reference import bundle, pod_files, stored
 from scaler.install.reference.build import build
 from scaler.install.reference.workers import ModelWorkers
 from scaler.model.worker_model import ControlPlane, NodeValues
-from scaler.pki.certificates import CertificateSubject, issue, new_ca
+from scaler.pki import alike
+from scaler.pki.certificates import CLIENT, CertificateSubject, issue, new_ca
 from scaler.plan.plan import FromModel
 from scaler.plan.recipes.add_node import NodeBuild
 from tests.fakes.context import Fakes, host
@@ -38,9 +38,7 @@ NOW = datetime(2030, 1, 1, tzinfo=UTC)
 
 
 def pair(name: str, *addresses: str) -> dict[str, str]:
-    issued = issue(
-        new_ca("ca", NOW), CertificateSubject(name, addresses=addresses), [ExtendedKeyUsageOID.CLIENT_AUTH], NOW
-    )
+    issued = issue(new_ca("ca", NOW), CertificateSubject(name, addresses=addresses), [CLIENT], NOW)
     return {CERTIFICATE: issued.certificate.decode(), KEY: issued.key.decode()}
 
 
@@ -198,3 +196,9 @@ def test_a_directory_that_a_pod_requires_is_created(site: Site) -> None:
     source = site.plan().source
     assert source
     assert source.model.directories == ("/var/lib/agent",)
+
+
+def test_a_shared_certificate_that_was_renewed_on_each_host_is_still_copied(site: Site) -> None:
+    renewed = alike.issue(SHARED[CERTIFICATE], new_ca("ca", NOW), str, NOW, SHARED[KEY])
+    site.write({CERTIFICATE: renewed.certificate.decode()}, "n2")
+    assert (site.adopt(), site.copies()) == ((), SHARED)
