@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import gzip
-import json
 import os
 import platform
 import re
@@ -21,6 +20,7 @@ from scaler.facts.scripts.common import (
     digest,
     output,
     ports,
+    processes,
     read_text,
     server_version,
 )
@@ -129,19 +129,13 @@ def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
 
 def links() -> List[Json]:
     """Return every interface with its MTU and addresses, except those of pods."""
-    try:
-        found = json.loads(output("ip", "-json", "addr", "show") or "[]")
-    except ValueError:
-        return []
+    # The ip of CentOS 7 has no JSON output.
+    addresses = re.findall(r"(?m)^(\d+): \S+\s+inet6? ([^/\s]+)(?: peer [^/\s]+)?(/\d+)", output("ip", "-o", "addr"))
     pods = ("cni", "veth", "kube-", "cali", "lxc")
     return [
-        {
-            "name": link["ifname"],
-            "mtu": link["mtu"],
-            "addresses": ["%s/%s" % (a["local"], a["prefixlen"]) for a in link.get("addr_info", []) if "local" in a],
-        }
-        for link in found
-        if "ifname" in link and not link["ifname"].startswith(pods)
+        {"name": name, "mtu": int(mtu), "addresses": [address + bits for at, address, bits in addresses if at == index]}
+        for index, name, mtu in re.findall(r"(?m)^(\d+): ([^@:\s]+)\S* <\S*> mtu (\d+)", output("ip", "-o", "link"))
+        if not name.startswith(pods)
     ]
 
 
@@ -152,6 +146,16 @@ def has_data(path: str) -> bool:
         if set(files) - NO_DATA or "member" in directories:
             return True
     return os.path.isfile(path)
+
+
+def docker() -> Json:
+    """Read Docker without a request to its socket, which could start it."""
+    shims = [each for each in processes() if each.name.startswith("containerd-shim") and "moby" in each.argv]
+    return {
+        "version": "".join(re.findall(r"Docker version ([^\s,]+)", output("dockerd", "--version"))),
+        "cgroup_driver": "".join(re.findall(r"native\.cgroupdriver=(\w+)", text("/etc/docker/daemon.json"))[-1:]),
+        "containers": len(shims),
+    }
 
 
 def read(**request: Any) -> Json:
@@ -181,6 +185,7 @@ def read(**request: Any) -> Json:
         "ca_digest": digest(request["ca_file"]),
         "receipt": next(filter(None, map(receipts.get, ("worker", "master", "etcd"))), {}),
         "containerd": (output(containerd, "--version") + " ? ? ?").split()[2] if containerd else "",
+        "docker": docker(),
         "routes": [
             # Calico leaves "blackhole 10.244.1.0/26".
             re.sub("^(blackhole|unreachable|prohibit) ", "", line).split()[0]
