@@ -86,7 +86,7 @@ class WithCalico(FakeControlPlane):
     def lose(self, name: str) -> None:
         self.broken.add(name)
         self.machines[name].units.clear()
-        self.fakes.ssh.machines[name].unreachable = "No route to host"
+        self.fakes.ssh.machines[name].unreachable = True
         for member in self.etcd.all:
             member.runs &= member.name != name
         if node := self.kube.of("Node").get(name):
