@@ -3,6 +3,7 @@
 # ruff: noqa: ARG002 - each implementation needs other arguments of the interface
 from __future__ import annotations
 
+from functools import reduce
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import PreflightError, StepError
@@ -21,6 +22,7 @@ from scaler.install.reference import (
     master,
     master_bundle,
     master_credentials,
+    pod_files,
     stored,
     system,
     worker,
@@ -125,7 +127,10 @@ class ReferenceMasters(MasterInstaller):
         issued = tuple(reference.credentials[hosts[0].name])
         copied = tuple(sorted({*programs, *files}.difference(issued)))
         known = [*copied, *issued, *(unit for part in parts for unit in part.found.units)]
-        known += system.copied_paths(result.node_source.model, source) if result.node_source else ()
+        if result.node_source:
+            node, warnings = pod_files.complete(session, state, hosts, result.node_source, known)
+            result = result._replace(node_source=node, warnings=(*result.warnings, *warnings))
+            known += system.copied_paths(node.model, source)
         leftovers = [path for path in files if path.endswith(".service")]
         leftovers += [path for part in parts for path in (*part.data, *part.certificates)]
         return result._replace(
@@ -144,7 +149,11 @@ class ReferenceMasters(MasterInstaller):
         texts = {path: each for part in parts for path, each in master_bundle.with_address(part, host).items()}
         files = {path: each.encode("latin-1") for path, each in texts.items()} | self._reference.credentials[host.name]
         programs = [path for part in parts for path in part.found.programs]
-        return planned.from_copy(session.ssh, host, others, parts[0].host, files=files, programs=programs)
+
+        def moved(settings: str) -> str:
+            return reduce(lambda each, part: part.moved(each, host), parts, settings)
+
+        return planned.from_copy(session.ssh, host, others, parts[0].host, files=files, programs=programs, moved=moved)
 
     def configured_quota(self, cluster: Cluster, host: Host) -> int:
         """Return 0: ``etcd_config`` is for scaler's roles."""
@@ -249,6 +258,7 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
         parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, addition.files))
     else:
         _must_run_as_written(session.ssh, source)
+    parts = [master.with_ipv6(session.ssh, part, addition.hosts) for part in parts]
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:
         must_be_private(path)
