@@ -123,9 +123,9 @@ def plan(
     joining = [name for name, host_state in host_states.items() if host_state in {NodeState.NEW, NodeState.UNFINISHED}]
     unlisted = [name for name, host_state in host_states.items() if host_state is NodeState.UNLISTED]
     fresh = [name for name in joining if not _has_cidr(state, name)]
-    used = [node.spec.pod_cidr for node in state.nodes if node.spec.pod_cidr]
-    if used:
-        pod_cidrs.must_hold(cluster.settings.pod_cidr, cluster.settings.pod_cidr_node_mask, used, len(fresh))
+    for network, mask in cluster.settings.node_masks.items():
+        if used := [cidr for node in state.nodes for cidr in node.spec.pod_cidrs if (":" in cidr) == (":" in network)]:
+            pod_cidrs.must_hold(network, mask, used, len(fresh))
     changing = tuple(sorted({*joining, *unlisted}, key=list(by_name).index))
     specs = (
         StepSpec(step=name, hosts=changing if name in _FOR_NODES_TOO else tuple(joining))

@@ -195,7 +195,9 @@ class CalicoDriver(Plain):
             found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         except PreflightError:
             return None
-        return endpoints.read(clients, found) if isinstance(_store(clients, found.environment), EtcdDatastore) else None
+        if not isinstance(_store(clients, found.environment), EtcdDatastore):
+            return None
+        return endpoints.read(clients, found.name, found.namespace, found.environment[endpoints.VARIABLE])
 
     def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
         """Write ``urls`` into calico-config."""

@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from scaler.drivers.cni import CniClients
-    from scaler.drivers.cni.daemonset import DaemonSet
     from scaler.gateways.kube import JsonObject, Kube
 
 VARIABLE = "ETCD_ENDPOINTS"
@@ -41,25 +40,26 @@ def has_member(clients: CniClients, text: str) -> bool:
     return not _parse(clients, text).isdisjoint(_member_urls(clients).values())
 
 
-def read(clients: CniClients, found: DaemonSet) -> EtcdList:
-    """Return the list of the DaemonSet, with its copies."""
-    (manifest,) = clients.kube.get(resources.DAEMON_SETS, [found.name], namespace=found.namespace)
+def read(clients: CniClients, daemonset: str, namespace: str, listed: str) -> EtcdList:
+    """Return the list of a DaemonSet whose variable has the value ``listed``, with the copies of the list."""
+    (manifest,) = clients.kube.get(resources.DAEMON_SETS, [daemonset], namespace=namespace)
+    pods = manifest.get("status", {}).get("desiredNumberScheduled", 0)
     variables = (each for c in manifest["spec"]["template"]["spec"]["containers"] for each in c.get("env", ()))
     source = next(each for each in variables if each["name"] == VARIABLE).get("valueFrom", {})
     name, key = (source.get("configMapKeyRef", {}).get(field, "") for field in ("name", "key"))
-    config = (clients.kube.find(resources.CONFIG_MAPS, name, namespace=found.namespace) if name else None) or {}
+    config = (clients.kube.find(resources.CONFIG_MAPS, name, namespace=namespace) if name else None) or {}
     copies = [match[2] for value in config.get("data", {}).values() for match in _COPY.finditer(value)]
     limit = manifest["spec"].get("updateStrategy", {}).get("rollingUpdate", {}).get("maxUnavailable", 1)
     if isinstance(limit, str):
-        limit = math.ceil(found.wanted * int(limit.removesuffix("%")) / 100)
+        limit = math.ceil(pods * int(limit.removesuffix("%")) / 100)
     return EtcdList(
         title="Calico's etcd_endpoints",
-        namespace=found.namespace,
-        daemonset=found.name,
+        namespace=namespace,
+        daemonset=daemonset,
         config_map=name,
         key=key,
-        copies=tuple(_parse(clients, text) for text in (found.environment[VARIABLE], *copies)),
-        pods=found.wanted,
+        copies=tuple(_parse(clients, text) for text in (listed, *copies)),
+        pods=pods,
         max_unavailable=max(1, limit),
         restart_until=config.get("metadata", {}).get("annotations", {}).get(RESTART_ANNOTATION, ""),
         obstacle=_obstacle(manifest, config),
