@@ -16,7 +16,7 @@ from scaler.gateways import kube
 from scaler.gateways.local import text
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.install.binaries import kubectl_binary
-from scaler.install.reference import master, master_credentials
+from scaler.install.reference import master, master_credentials, pod_files
 from scaler.install.reference.workers import with_pod_cidrs
 from scaler.model import backend_lines
 from scaler.plan import etcd_versions
@@ -48,7 +48,7 @@ def with_obstacles(session: Session, commands: Sequence[Command], workers: Worke
     None of these is stored in ``refused_commands``: a command works as soon as the cause is removed.
     """
     checks = {str(number): check for number, check in enumerate(_checks(session, workers))}
-    results = run_each(checks, lambda key: checks[key].run(session))
+    results = run_each(checks, lambda key: catch_error(partial(checks[key].run, session)))
     found = {each.name: each for each in commands}
     for key, check in checks.items():
         if isinstance(error := results[key], ScalerError):
@@ -66,8 +66,8 @@ def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
     yield _Check(["add-node"], lambda _: session.installer.workers.usable_model())
     yield _Check(["add-node"], partial(_check_api_name, workers=workers))
     yield _Check(new_node, _check_network)
-    yield _Check(new_node, partial(_check_pod_cidrs, workers=workers))
-    yield _Check(new_node, partial(_check_routes, workers=workers))
+    for of_model in (_check_pod_files, _check_pod_cidrs, _check_routes):
+        yield _Check(new_node, partial(of_model, workers=workers))
     if settings.installer in {"kubeadm", "kubespray"}:
         return
     changes = [name for name in CONTROL_PLANE if "master" in name or not cluster.own_etcd]
@@ -105,6 +105,12 @@ def _check_api_name(session: Session, workers: Workers) -> None:
 def _check_network(session: Session) -> None:
     if refusals := networks.inspect(session, kube.inspect(session.kube)).network.refusals:
         raise PreflightError("; ".join(refusals), hint="correct the inventory, or the network's configuration")
+
+
+def _check_pod_files(_: Session, workers: Workers) -> None:
+    files = workers.model.pod_files if workers.model else {}
+    if own := {path: file for path, file in files.items() if file.required and not file.copied}:
+        raise PreflightError(f"each node has its own {pod_files.describe(own)}", hint="put them on each new host")
 
 
 def _check_pod_cidrs(session: Session, workers: Workers) -> None:

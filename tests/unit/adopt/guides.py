@@ -19,7 +19,7 @@ from tests.fakes.session import facts
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from scaler.model.inventory import Host
 
@@ -27,6 +27,7 @@ NUMBERS = {"m1": 1, "n1": 2, "n2": 3, "n3": 4, "lb": 5}
 M1, N3, LB, VIP = "192.0.2.1", "192.0.2.4", "192.0.2.5", "192.0.2.99"
 NODES = ("m1", "n1", "n2")
 CA, ETCD_CA = create_ca("kubernetes"), create_ca("etcd")
+CNI_KEY = "/etc/calico/ssl/calico-key.pem"
 Json = dict[str, Any]
 
 
@@ -58,6 +59,8 @@ class Guide:
     # More files of each node, and more flags of the kubelet on n2.
     files: dict[str, str] = field(default_factory=dict)
     odd_flags: str = ""
+    # The content of the key that the CNI configuration names; {} is the name of the node.
+    cni_key: str = ""
 
     def pod_cidrs(self, name: str) -> list[str]:
         masks = zip(map(ip_network, self.pods.split(",")), (self.node_mask, 120), strict=False)
@@ -75,6 +78,8 @@ class Guide:
         found, cidrs = node(name, NUMBERS[name]), self.pod_cidrs(name)
         found["spec"] = {"podCIDR": cidrs[0], "podCIDRs": cidrs} if self.network else {}
         found["status"]["addresses"] = [{"type": "InternalIP", "address": each} for each in self.addresses(name)]
+        runtime = "docker://20.10.24" if self.docker else "containerd://1.7.27"
+        found["status"]["nodeInfo"] = {"containerRuntimeVersion": runtime}
         return found
 
     def _objects(self) -> Iterator[Json]:
@@ -120,14 +125,18 @@ class Hosts(FakeSsh):
 
     def _answer(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
         name = next(name for name, number in NUMBERS.items() if host.address.endswith(f".{number}"))
-        scripts = {"adopt.read": self._adopt, "files.read": self._files, "balancer.read": self._balancer}
+        scripts: dict[str, Callable[[str, Json], Json]] = {
+            "adopt.read": self._adopt,
+            "balancer.read": self._balancer,
+            "components.read": lambda *args: self._adopt(*args)["set_up"],
+            "files.read": self._files,
+            "identity.read": lambda *_: {"hostname": name, "files": {}},
+            "pod_files.read": self._pod_files,
+            "pod_files.contents": lambda *_: {"files": {CNI_KEY: {"text": self.guide.cni_key}}},
+        }
         match argv:
             case [_, "-", script] if script in scripts:
                 return SshResult(0, json.dumps(scripts[script](name, request_of(stdin))), "")
-            case [_, "-", "components.read"]:
-                return SshResult(0, json.dumps(self._adopt(name, {})["set_up"]), "")
-            case [_, "-", "identity.read"]:
-                return SshResult(0, json.dumps({"hostname": name, "files": {}}), "")
             case ["uname", "-n"]:
                 return SshResult(0, name, "")
             case ["ip", *options] if "-json" not in options:
@@ -144,8 +153,11 @@ class Hosts(FakeSsh):
         return facts(
             host,
             reach=[{"endpoint": each, "error": "" if each in served else "refused"} for each in request["endpoints"]],
-            links=[{"name": "eth0", "mtu": 1500, "addresses": own}],
-            routes=["default", "192.0.2.0/24"],
+            links=[
+                {"name": "eth0", "mtu": 1500, "addresses": own},
+                *[{"name": "docker0", "mtu": 1500, "addresses": ["172.17.0.1/16"]}] * guide.docker,
+            ],
+            routes=["default", "192.0.2.0/24", *["172.17.0.0/16"] * guide.docker],
             files=request["files"],
         )
 
@@ -219,6 +231,11 @@ class Hosts(FakeSsh):
             },
             "kubeconfigs": {"/k/kubeconfig": {"server": self._server(name)}},
         }
+
+    def _pod_files(self, name: str, _: Json) -> Json:
+        key = {"installed": False, "is_pem": True, "has_key": True, "certificates": [], "has_own_values": False}
+        files = {CNI_KEY: {**key, "digest": self.guide.cni_key.format(name)}} if self.guide.cni_key else {}
+        return {"named": list(files), "files": files}
 
     def _balancer(self, name: str, _: Json) -> Json:
         running = {"unit": "lb.service", "files": {"/lb.conf": f"server {M1}:6443;"}, "check": []}

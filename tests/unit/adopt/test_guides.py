@@ -10,14 +10,17 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler.adopt import hosts, service
+from scaler.adopt import checks, commands, hosts, service
+from scaler.adopt.workers import Workers
 from scaler.app import session
 from scaler.cli.main import app
 from scaler.drivers import lb
 from scaler.gateways import inventory
 from scaler.gateways.kube import Kube
+from tests.fakes.control_plane import FakeControlPlane
 from tests.messages import naming
-from tests.unit.adopt.guides import LB, M1, N3, VIP, Guide, Hosts
+from tests.unit.adopt import readings
+from tests.unit.adopt.guides import CNI_KEY, LB, M1, N3, VIP, Guide, Hosts
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,9 +39,7 @@ class Row(NamedTuple):
 
 WORKERS, CALICO, FLANNEL = ("n1", "n2"), "calico-node", "kube-flannel-ds"
 KUBEASZ_OLD = Guide("1.22.2", "ipvs", f"{FLANNEL}-amd64", "172.20.0.0/16", "10.68.0.0/16", docker=True)
-KUBEASZ = replace(
-    KUBEASZ_OLD, version="1.30.1", network=CALICO, docker=False, files={"/etc/calico/ssl/calico-key.pem": "key"}
-)
+KUBEASZ = replace(KUBEASZ_OLD, version="1.30.1", network=CALICO, docker=False, cni_key="key")
 CBY = Guide(
     "1.28.3",
     "ipvs",
@@ -79,13 +80,13 @@ MMUMSHAD = Guide(
     odd_flags="--rotate-certificates",
 )
 GITHUBIXX = Guide("1.34.1", "ipvs", "cilium", server=f"{M1}:6443", balancers=(), user="k8s", signer="/ssl/api.pem")
-KEYS, SECRETS, BY_HAND = ("--with-keys",), ("--with-secrets",), ("node_pod_cidr", "routes")
+KEYS, BY_HAND = ("--with-keys",), ("node_pod_cidr", "routes")
 
 ROWS = {
     "kubeasz 2.2": Row(replace(KUBEASZ_OLD, version="1.20.1", balancers=WORKERS, masters_server=f"{M1}:6443")),
     "kubeasz 3.1": Row(KUBEASZ_OLD),
-    "kubeasz 3.6": Row(KUBEASZ, options=SECRETS),
-    "kubeasz 3.7": Row(replace(KUBEASZ, version="1.36.2", proxy="nftables"), options=SECRETS),
+    "kubeasz 3.6": Row(KUBEASZ),
+    "kubeasz 3.7": Row(replace(KUBEASZ, version="1.36.2", proxy="nftables")),
     "cby 1.28": Row(CBY, options=KEYS),
     "cby 1.36": Row(replace(CBY, version="1.36.0"), options=KEYS),
     "ansible-install-k8s 1.22": Row(OPT, options=KEYS),
@@ -160,7 +161,8 @@ def test_add_node_is_planned_or_adopt_names_the_obstacle(start: Any, tmp_path: P
         assert found["commands"]["add-node"]["obstacles"][0]["message"] in refusal
     if row.joins:
         by_hand = {"node_pod_cidr": guide.pod_cidrs("n3")[0]} if row.add_node else {}
-        assert plan_add_node(tmp_path, **by_hand)["plan"]["from_model"]["compared"] == "n1"
+        model = plan_add_node(tmp_path, **by_hand)["plan"]["from_model"]["model"]
+        assert model["files"].keys() >= {*guide.files, *[CNI_KEY] * bool(guide.cni_key)}
 
 
 @pytest.mark.parametrize(
@@ -174,6 +176,7 @@ def test_add_node_is_planned_or_adopt_names_the_obstacle(start: Any, tmp_path: P
         (replace(QIST, files={}), "add-node", ("127.0.0.1:6443", "worker model")),
         (replace(QIST, server="api:6443", hosts=f"{LB} api"), "add-node", ("/etc/hosts", f"{LB} api")),
         (replace(KUBEASZ, reload=""), "remove-master", ("ExecReload", "n1")),
+        (replace(KUBEASZ, cni_key="key of {}"), "add-node", (CNI_KEY,)),
         (KUBEASZ, "add-etcd", ("masters",)),
     ],
 )
@@ -183,7 +186,7 @@ def test_an_obstacle_is_named(start: Any, guide: Guide, command: str, words: tup
 
 
 def test_the_printed_step_removes_its_obstacle(start: Any, tmp_path: Path) -> None:
-    start(KUBEASZ)
+    start(replace(KUBEASZ, files={"/registry-key.pem": "key"}))
     step = "scaler adopt --refresh --with-secrets --name prod"
     output = CliRunner().invoke(app, ["adopt", M1, "--name=prod"]).stdout
     assert (output, output) == (naming("not yet", "add-node"), naming(step))
@@ -216,3 +219,10 @@ def test_an_inventory_may_have_only_the_ipv4_networks(start: Any, tmp_path: Path
     del values["pod_cidr_node_mask_ipv6"]
     path.write_text(yaml.safe_dump(values))
     assert scaler("adopt", "--refresh", "--name=prod")["differences"] == []
+
+
+def test_masters_that_differ_are_an_obstacle(tmp_path: Path) -> None:
+    plane = FakeControlPlane(tmp_path, masters=3)
+    plane.machines["m2"].variables = {"kube_apiserver_extra_args": {"oidc-groups-prefix": "a"}}
+    found = checks.with_obstacles(plane.session, commands.judge(readings.cluster(), etcd=True), Workers())
+    assert [each.name for each in found if "--oidc-groups-prefix" in each.why] == ["add-master", "replace-master"]
