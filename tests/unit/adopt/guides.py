@@ -139,6 +139,8 @@ class Hosts(FakeSsh):
                 return SshResult(0, json.dumps(scripts[script](name, request_of(stdin))), "")
             case ["uname", "-n"]:
                 return SshResult(0, name, "")
+            case ["ip", "route", *_]:
+                return SshResult(0, "172.17.0.0/16 dev docker0\n" * self.guide.docker, "")
             case ["ip", *options] if "-json" not in options:
                 own = [host.address, *[VIP] * (name == "m1")]
                 return SshResult(0, "".join(f"2: eth0    inet {each}/24 scope global eth0\n" for each in own), "")
@@ -152,6 +154,7 @@ class Hosts(FakeSsh):
         own = [f"{each}/{64 if ':' in each else 24}" for each in guide.addresses(host.name)]
         return facts(
             host,
+            addresses=guide.addresses(host.name),
             reach=[{"endpoint": each, "error": "" if each in served else "refused"} for each in request["endpoints"]],
             links=[
                 {"name": "eth0", "mtu": 1500, "addresses": own},

@@ -224,5 +224,5 @@ def test_an_inventory_may_have_only_the_ipv4_networks(start: Any, tmp_path: Path
 def test_masters_that_differ_are_an_obstacle(tmp_path: Path) -> None:
     plane = FakeControlPlane(tmp_path, masters=3)
     plane.machines["m2"].variables = {"kube_apiserver_extra_args": {"oidc-groups-prefix": "a"}}
-    found = checks.with_obstacles(plane.session, commands.judge(readings.cluster(), etcd=True), Workers())
+    found = checks.with_obstacles(plane.session(), commands.judge(readings.cluster(), etcd=True), Workers())
     assert [each.name for each in found if "--oidc-groups-prefix" in each.why] == ["add-master", "replace-master"]
