@@ -75,11 +75,15 @@ def wait_for_caches(kube: Kube, clock: Clock, names: Sequence[str]) -> dict[str,
         starting = [name for name, cache in expected.items() if not _is_down(cache, len(expected))]
 
         def pending() -> list[str]:
-            starting[:] = [name for name in starting if not any(map(is_ready, _pods(kube, expected[name], name)))]
-            return starting
+            for name in expected.keys() - states.keys():
+                for pod in filter(is_ready, _pods(kube, expected[name], name)):
+                    states[name] = DnsCache(
+                        "the node's DNS cache is pod {namespace}/{name}".format_map(pod["metadata"])
+                    )
+            return [name for name in starting if name not in states]
 
         wait_while(clock, pending, timeout=CACHE_SECONDS, every=0.5)
-        return states | {name: _read_state(kube, cache, name) for name, cache in expected.items()}
+        return states | {name: _explain(kube, expected[name], name) for name in expected.keys() - states.keys()}
     except ForbiddenError:
         return {}
 
@@ -124,10 +128,9 @@ def _pods(kube: Kube, cache: JsonObject, node: str) -> list[JsonObject]:
     return [pod for pod in found if any(x["name"] == meta["name"] for x in pod["metadata"].get("ownerReferences", ()))]
 
 
-def _read_state(kube: Kube, cache: JsonObject, node: str) -> DnsCache:
+def _explain(kube: Kube, cache: JsonObject, node: str) -> DnsCache:
+    """Return why the cache is not Ready on ``node``."""
     name, namespace = cache["metadata"]["name"], cache["metadata"]["namespace"]
-    if ready := next(filter(is_ready, _pods(kube, cache, node)), None):
-        return DnsCache(f"the node's DNS cache is pod {namespace}/{ready['metadata']['name']}")
     current = (x for x in kube.get(resources.DAEMON_SETS, namespace=namespace) if x["metadata"]["name"] == name)
     status = next(current, cache).get("status", {})
     why = daemonset.why_not_ready(kube, daemonset.DaemonSet(name, namespace, "", {}, ready=1), node)

@@ -37,6 +37,7 @@ class Controllers:
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, connect: Callable[[], FakeSession]) -> None:
         self.directory, self._monkeypatch, self.connect = directory, monkeypatch, connect
         self.fakes = connect().fakes
+        self.fakes.kube.add_dns()
         self.inventory = directory / "hosts.yml"
         self._cloned, self._checkouts, self._current = self.inventory.read_bytes(), dict[str, bytes](), ""
 

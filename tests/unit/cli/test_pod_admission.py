@@ -110,6 +110,7 @@ POLICIES: dict[str, tuple[str, Callable[[JsonObject], object]]] = {
 @COMMANDS
 @pytest.mark.parametrize("name", POLICIES)
 def test_a_common_policy_needs_no_setting(site: Site, name: str, argv: tuple[str, ...]) -> None:
+    site.kube.add_dns()
     site.require(*POLICIES[name])
     assert not site.must_pass(*argv)["data"]["warnings"]
     assert site.created_pods()
