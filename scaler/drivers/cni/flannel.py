@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, Plain, daemonset
@@ -24,9 +25,9 @@ _ANNOTATION = "flannel.alpha.coreos.com"
 
 
 class NetConf(Value):
-    """net-conf.json of flannel: its network, its backend, and whether VXLAN is for other subnets only."""
+    """net-conf.json of flannel: its networks, its backend, and whether VXLAN is for other subnets only."""
 
-    network: str
+    networks: tuple[str, ...]
     backend: str
     direct_routing: bool = False
     mtu: int = 0
@@ -46,14 +47,16 @@ class Flannel(Plain):
         """Return how flannel is set up, by net-conf.json."""
         found = _daemonset(clients)
         conf = net_conf(clients, found)
-        wanted = clients.cluster.settings.pod_cidr
+        settings = clients.cluster.settings
         refusals: tuple[str, ...] = ()
-        if conf.network != wanted:
-            refusals = (f"flannel's network is {conf.network}, the inventory's pod_cidr is {wanted}",)
+        # The inventory of a dual-stack cluster may have only the IPv4 network.
+        if not set(map(ip_network, settings.pod_networks)) <= set(map(ip_network, conf.networks)):
+            found_text = ",".join(conf.networks)
+            refusals = (f"flannel's network is {found_text}, the inventory's pod_cidr is {settings.pod_cidr}",)
         return Network(
             way=f"flannel, {conf.backend}" + (", directly within a subnet" if conf.direct_routing else ""),
             needs=_needs(conf),
-            cidrs=(conf.network,),
+            cidrs=conf.networks,
             # This is the MTU of the link: flannel subtracts the tunnel's headers itself.
             mtu=conf.mtu,
             tunnels=_tunnels(conf),
@@ -98,8 +101,9 @@ def net_conf(clients: CniClients, found: daemonset.DaemonSet) -> NetConf:
     try:
         parsed = json.loads(text)
         backend = parsed.get("Backend") or {}
+        keys = ("Network", "IPv6Network") if parsed.get("EnableIPv6") else ("Network",)
         return NetConf(
-            network=parsed["Network"],
+            networks=tuple(str(ip_network(parsed[key], strict=False)) for key in keys),
             backend=str(backend.get("Type", "udp")).lower(),
             direct_routing=bool(backend.get("DirectRouting", False)),
             mtu=int(backend.get("MTU", 0)),

@@ -21,7 +21,7 @@ from scaler.lab.components.store import architecture_here
 from scaler.lab.layouts import Choices, LabLayout, LabRuntime, docker, objects, registry
 from scaler.lab.layouts.hosts import place, share
 from scaler.lab.layouts.model import read
-from scaler.lab.layouts.values import Build, Placement, address6
+from scaler.lab.layouts.values import Build, Placement
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, role_of
 from scaler.lab.tools import wait_until
@@ -87,8 +87,6 @@ def ensure(
     With a ``vip`` and no hosts for load balancers, these run on the masters.
     """
     layout, now = read(name, choices), datetime.now(UTC)
-    for host in hosts if layout.dual_stack else ():
-        host.exec(["ip", "address", "replace", f"{address6(str(host.address))}/64", "dev", "host0", "nodad"])
     if (lab.root / _COMPLETE).exists():
         return
     if (lab.root / _STARTED).exists():

@@ -11,7 +11,7 @@ import yaml
 
 from scaler.gateways.ansible.templates import render
 from scaler.lab import images
-from scaler.lab.network import POD_NETWORK, SERVICE_NETWORK
+from scaler.lab.network import POD_NETWORK, SERVICE_NETWORK, address6
 from scaler.pki import certificates
 from scaler.pki.certificates import CertificateSubject, Pair
 
@@ -86,11 +86,6 @@ class Build(NamedTuple):
         )
         environment.filters["service"] = _service
         return environment.from_string(text).render(**_values(self, host))
-
-
-def address6(address: str) -> str:
-    """Return the IPv6 address that a host with ``address`` has in a dual-stack cluster."""
-    return f"fd00:213::{address.rpartition('.')[2]}"
 
 
 def _values(build: Build, host: LabMachine) -> dict[str, Any]:
