@@ -33,5 +33,5 @@
       when: scaler_model.restart_journal | default(false) and _worker_bundle is changed
     - name: Import the reference node's images
       scaler_command:
-        argv: ["{{ scaler_model.ctr }}", --namespace, k8s.io, images, import, "{{ item }}"]
+        argv: "{{ scaler_model.import_command + [item] }}"
       loop: "{{ scaler_model.images | default([]) }}"

@@ -108,7 +108,7 @@ from scaler_edits import Written, is_plain, is_text
 from scaler_kernel import record_kernel, restore_kernel
 from scaler_module import NOT_FOUND, TIMED_OUT, Module, limit_text, read, remove, run, scaled
 from scaler_networks import remove_networks
-from scaler_pods import end_pods, mounts_below, remove_containers, unmount
+from scaler_pods import end_pods, mounts_below, remove_containers, remove_docker_containers, unmount
 from scaler_rules import remove_chains
 
 CACHE = Path("/var/cache/scaler")
@@ -736,7 +736,7 @@ class Bundle:
         written = Written(self.receipt.parent)
         notices = written.before_removal(sorted(files))
         units = [unit["name"] for unit in receipt["units"]]
-        beside = [os.path.dirname(name) for name in files if name.endswith("/ctr")]
+        beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
         os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
         containers = self.stop(receipt["units"])
         for command in self.module.params["before"]:
@@ -747,9 +747,14 @@ class Bundle:
             for why in remove_chains(containers):
                 self.module.warn(f"rules of Kubernetes are left in the packet filter: {why}")
             remove_networks(self.module.params["networks"])
+        stays = []
+        if any(name.endswith("/dockerd") and not kept for name, kept in files.items()):
+            # Docker came with the node, and is removed with it.
+            run(["ip", "link", "delete", "docker0"])
+            stays.append("Docker's rules in iptables, until you reboot it")
         remove(KNOWN)
         before = receipt.get("before", {"paths": {}, "mounts": []})
-        stays = restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
+        stays += restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
         # Receipts of older versions do not have the state of these.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
         for directory in dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known)):
@@ -777,8 +782,12 @@ class Bundle:
         if not names:
             return containers
         if self.module.params["pods"]:
-            systemctl("stop", *[name for name in names if name != "containerd.service"])
+            # Docker may require flanneld, and would stop with it.
+            runtime = [name for name in names if name.startswith(("containerd", "docker", "flannel"))]
+            systemctl("stop", *[name for name in names if name not in runtime])
             containers = remove_containers()
+            if any(name.startswith("docker") for name in runtime):
+                containers |= remove_docker_containers()
         systemctl("stop", *names)
         systemctl("disable", "--no-reload", *[unit["name"] for unit in units if not unit["enabled"]])
         return containers

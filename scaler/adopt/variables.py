@@ -13,7 +13,6 @@ from scaler.errors import PreflightError
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.inventory import NODE_MASKS
 from scaler.model.names import is_address
-from scaler.model.network import DAEMONSETS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -204,7 +203,7 @@ def _dns(snapshot: ClusterReading) -> Iterator[Variable]:
 
 
 def _network_driver(snapshot: ClusterReading) -> Iterator[Variable]:
-    driver = next(((DAEMONSETS[each], each) for each in snapshot.api.daemonsets if each in DAEMONSETS), None)
+    driver = next(((cni, name) for name, cni in snapshot.api.drivers.items()), None)
     if driver:
         yield Variable(name="cni", value=driver[0], source=f"DaemonSet {driver[1]}")
     else:
@@ -223,6 +222,12 @@ def _runtime(snapshot: ClusterReading) -> Iterator[Variable]:
     note = "" if driver else "default of the kubelet"
     yield Variable(name="cgroup_driver", value=driver or "cgroupfs", source=source or "kubelet", note=note)
     for host in (*snapshot.workers, *snapshot.masters):
+        node = snapshot.api.node_at(host.address)
+        if node and node.status.info.runtime_version.startswith("docker://"):
+            for name, flag in (("pause_image", "pod-infra-container-image"), ("cni_bin_dir", "cni-bin-dir")):
+                if value := host.set_up.machine.dockershim.get(flag, "").partition(",")[0]:
+                    yield Variable(name=name, value=value, source=f"--{flag} for Docker on {host.name}")
+            break
         runtime = host.running("containerd")
         if runtime is None:
             continue

@@ -94,7 +94,8 @@ def inspect(  # noqa: PLR0913 - all but three are named
             subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model), of_site)
             found = preflight.examine(subject, prepare=session.may_prepare)
             if checks := {finding.check for finding in found if finding.preparation}:
-                session.rechecks[host.name] = partial(recheck, subject, {*checks, "reboot"})
+                # A package may be the runtime, whose version is known only afterwards.
+                session.rechecks[host.name] = partial(recheck, subject, {*checks, "reboot", "runtime"})
             findings += found
     return findings
 

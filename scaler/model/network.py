@@ -29,8 +29,6 @@ MODULES = {
     **{f"ip_vs_{name}": f"IP_VS_{name.upper()}" for name in ("rr", "wrr", "lc", "wlc", "lblc", "lblcr", "sh", "dh")},
     **{f"ip_vs_{name}": f"IP_VS_{name.upper()}" for name in ("sed", "nq", "mh", "fo", "ovf")},
 }
-# The driver of each network that a DaemonSet installs, by the DaemonSet's name.
-DAEMONSETS = {"calico-node": "calico", "cilium": "cilium", "kube-flannel": "flannel", "kube-flannel-ds": "flannel"}
 # The driver of each network that a DaemonSet installs, with patterns for the DaemonSet's name and for its image.
 _DAEMONSETS = {
     "calico": ("calico-node(-.+)?", "calico[/_-]node"),

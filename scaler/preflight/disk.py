@@ -8,6 +8,7 @@ from itertools import chain, islice
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
+from scaler.model.docker import docker_of
 from scaler.preflight import Check, NewHost, Violation, cni_plugins
 
 if TYPE_CHECKING:
@@ -40,7 +41,7 @@ _DATA = "/var/lib/etcd"
 
 def paths(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
     """Return the directories to measure."""
-    measured = [cluster.settings.bin_dir, "/etc", *_of_nodes(model), _DATA]
+    measured = [cluster.settings.bin_dir, "/etc", *_of_nodes(cluster, model), _DATA]
     return list(dict.fromkeys([*measured, *_with_programs(cluster, host, model)]))
 
 
@@ -48,24 +49,22 @@ def _with_programs(cluster: Cluster, host: Host, model: WorkerModel | None) -> l
     """Return the other directories from which a node runs programs; only noexec is checked there."""
     programs = model.programs if model else ()
     directories = [cni_plugins.directory_of(cluster, host), *(str(PurePosixPath(path).parent) for path in programs)]
-    if model and model.path_of("dockerd"):
-        root = re.search(r'"data-root"\s*:\s*"(/[^"]+)', model.texts.get("/etc/docker/daemon.json", ""))
-        directories.append(root[1] if root else "/var/lib/docker")
     return [each for each in directories if each != cluster.settings.bin_dir]
 
 
-def _of_nodes(model: WorkerModel | None) -> dict[str, str]:
-    """Return the directories of kubelet and containerd, with the kubelet's names for their file systems."""
+def _of_nodes(cluster: Cluster, model: WorkerModel | None) -> dict[str, str]:
+    """Return the directories of kubelet and runtime, with the kubelet's names for their file systems."""
     config = model.texts.get("/etc/containerd/config.toml", "") if model else ""
     root = re.search(r"(?m)^root *= *[\"'](/[^\"']+)", config)
+    docker = docker_of(model, cluster.settings.kubernetes_version)
     return {
         model.kubelet.root_dir if model else "/var/lib/kubelet": "nodefs",
-        root[1] if root else "/var/lib/containerd": "imagefs",
+        docker.data_root if docker else root[1] if root else "/var/lib/containerd": "imagefs",
     }
 
 
 def _check(subject: NewHost) -> Iterator[Violation]:
-    of_nodes = _of_nodes(subject.model)
+    of_nodes = _of_nodes(subject.cluster, subject.model)
     idle = {_DATA} if not subject.has_member else set(of_nodes) if subject.becomes == "etcd" else set()
     with_programs = _with_programs(subject.cluster, subject.host, subject.model)
     yield from _noexec(subject, of_nodes, with_programs)

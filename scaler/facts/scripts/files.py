@@ -186,7 +186,7 @@ class Collector:
         beside = os.path.dirname(process.program())
         # Others in the PATH may belong to a package that the node does not use.
         own = ":".join(filter(None, [process.environment().get("PATH"), beside]))
-        places = dict.fromkeys(("runc", "crun", "conmon"), own)
+        places = dict.fromkeys(("runc", "crun", "conmon", *HELPERS["dockerd"]), own)
         helpers = [shutil.which(name, path=places.get(name, beside)) for name in HELPERS.get(process.name, ())]
         line = " ".join(process.argv)
         defaults = () if process.name == "nginx" and " -c " in line else DEFAULTS.get(process.name, ())

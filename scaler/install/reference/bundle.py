@@ -37,7 +37,12 @@ def _archives(images: Mapping[str, str]) -> dict[str, str]:
 
 
 def install_variables(
-    model: WorkerModel, values: NodeValues, routes: Mapping[str, str], images: Mapping[str, str], private: Path
+    model: WorkerModel,
+    values: NodeValues,
+    routes: Mapping[str, str],
+    images: Mapping[str, str],
+    private: Path,
+    image_client: str = "ctr",
 ) -> dict[str, Any]:
     """Return the playbook's variables that install one worker; its texts are written to the directory ``private``."""
     files = binary_files(model, images)
@@ -70,7 +75,7 @@ def install_variables(
             ],
             "directories": [values.fill(path) for path in model.directories],
             "wipe": [values.fill(path) for path in _emptied_directories(model)],
-            "ctr": model.path_of("ctr"),
+            "import_command": binaries.import_command(image_client),
             "images": list(_archives(images)),
             "restart_journal": any(path.startswith("/etc/systemd/journald.conf") for path in model.files),
         }
@@ -99,6 +104,9 @@ def _emptied_directories(model: WorkerModel) -> list[str]:
     own = [kubelet.root_dir, kubelet.cert_dir, *(path for path in model.directories if path.endswith("/logs"))]
     return [
         f"{kubelet.root_dir}/pods",
+        *(["/var/lib/dockershim", "/var/lib/cri-dockerd"] if model.path_of("dockerd") else []),
+        # Docker before 23 writes a key there.
+        *(["/etc/docker"] if model.path_of("dockerd") in model.programs else []),
         *filter(re.compile(r"/kubelet$|(kube|k8s)[^/]*/(ssl|pki|cert|logs)$").search, own),
     ]
 

@@ -256,7 +256,8 @@ class ModelNodes(NodeInstaller):
         if dual_stack and (lines := accept_ra_settings(context.ssh, host)):
             files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: "\n".join([*lines, ""])}
             model = model.model_copy(update={"files": files, "texts": texts})
-        return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name))
+        client = binaries.image_client(model, context.cluster.settings.kubernetes_version)
+        return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name), client)
 
     def start_kubelet(self, context: JoinContext, host: Host) -> bool:
         """Check only for the serving certificate: the kubelet has started with its client certificate."""
@@ -327,13 +328,14 @@ def copy_from_node(
     session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
 ) -> FromModel:
     """Copy programs and images from the ``running`` node, if there is one."""
-    settings, ctr = session.cluster.settings, model.path_of("ctr")
+    settings = session.cluster.settings
+    client = binaries.image_client(model, settings.kubernetes_version)
     hosts = [session.cluster.hosts()[running.node.name]] if running else []
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
-    wanted = (settings.pause_image, settings.verify_image) if ctr else ()
-    images = {image: binaries.fetch_image(session.ssh, host, ctr, image) for image in wanted for host in hosts}
+    wanted = (settings.pause_image, settings.verify_image) if client else ()
+    images = {image: binaries.fetch_image(session.ssh, host, client, image) for image in wanted for host in hosts}
     binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
         model=model.with_nodes(running.found.node_names if running else ()),
