@@ -11,7 +11,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Format, assignments, command_group
 from scaler.cli.output.report import Output, reporting
-from scaler.lab.layouts import Choices, LabLayout, LabProxyMode, LabRuntime
+from scaler.lab.layouts import LabChoices, LabLayout, LabProxyMode, LabRuntime
 from scaler.lab.networks import LabNetwork
 from scaler.lab.roles import LabBalancer
 
@@ -194,7 +194,7 @@ def up(
             versions["kubeadm"] = versions["kubernetes"]
         if runtime is LabRuntime.docker:
             versions = docker.components() | versions
-        choices = Choices(network, proxy_mode, runtime, dns_cache)
+        choices = LabChoices(network, proxy_mode, runtime, dns_cache)
         containers = [host for host in wanted if host not in vms]
         combinations.check(installer, choices, versions["kubernetes"], containers)
         lab.require_tools(vms=bool(vms))

@@ -31,7 +31,7 @@ class LabRuntime(StrEnum):
     docker = "docker"
 
 
-class Choices(NamedTuple):
+class LabChoices(NamedTuple):
     """What the user of an installer chooses. The network ``routed`` is a bridge with static routes."""
 
     network: LabNetwork = LabNetwork.routed
@@ -46,4 +46,4 @@ class Choices(NamedTuple):
         return ["common", self.runtime.value, *(name for name, chosen in optional.items() if chosen)]
 
 
-DEFAULTS = Choices()
+DEFAULTS = LabChoices()

@@ -18,7 +18,7 @@ from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, images, inventory
 from scaler.lab.components.store import architecture_here
-from scaler.lab.layouts import Choices, LabLayout, LabRuntime, docker, objects, registry
+from scaler.lab.layouts import LabChoices, LabLayout, LabRuntime, docker, objects, registry
 from scaler.lab.layouts.hosts import place, share
 from scaler.lab.layouts.model import read
 from scaler.lab.layouts.values import Build, Placement
@@ -80,7 +80,7 @@ def ensure(
     progress: Callable[[str], None],
     *,
     vip: bool,
-    choices: Choices,
+    choices: LabChoices,
 ) -> None:
     """Set up the cluster unless it exists: every host is a part of it but the last worker, which stays empty.
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.lab.layouts import Choices, LabLayout, LabProxyMode, LabRuntime
+from scaler.lab.layouts import LabChoices, LabLayout, LabProxyMode, LabRuntime
 from scaler.lab.layouts.model import read
 from scaler.lab.networks import LabNetwork
 from scaler.lab.roles import MASTER, WORKER, role_of
@@ -20,13 +20,13 @@ _ON_MACHINES = "--layout hard-way --workers 2 --vm n1,n2"
 
 def check(
     layout: LabLayout | None,
-    choices: Choices,
+    choices: LabChoices,
     kubernetes: str,
     containers: Sequence[str],
     modules: Path = Path("/sys/module"),
 ) -> None:
     """Raise InputError if the cluster could not start; ``containers`` are the hosts with this machine's kernel."""
-    if not layout and choices != Choices(choices.network):
+    if not layout and choices != LabChoices(choices.network):
         raise InputError(
             "--proxy-mode, --runtime and --dns-cache need --layout",
             hint="for a cluster of scaler init, use a variable, like --set kube_proxy_mode=nftables",

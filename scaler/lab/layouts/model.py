@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 import yaml
 from pydantic import Field
 
-from scaler.lab.layouts import DEFAULTS, Choices, LabRuntime
+from scaler.lab.layouts import DEFAULTS, LabChoices, LabRuntime
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -110,7 +110,7 @@ class Layout(Value):
         return next(each.to for each in self.programs if program in each.names)
 
 
-def read(name: LabLayout, choices: Choices = DEFAULTS) -> Layout:
+def read(name: LabLayout, choices: LabChoices = DEFAULTS) -> Layout:
     """Return the layout called ``name``, with the files, units and objects of the chosen parts."""
     parts = [
         yaml.safe_load(files(__package__).joinpath(f"{each}.yaml").read_text(encoding="utf-8"))

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from datetime import datetime
 
-    from scaler.lab.layouts import Choices
+    from scaler.lab.layouts import LabChoices
     from scaler.lab.layouts.model import Group, Layout
     from scaler.lab.machine import LabMachine
 
@@ -57,7 +57,7 @@ class Build(NamedTuple):
     secret: bytes
     etcd: tuple[LabMachine, ...]
     balancers: tuple[LabMachine, ...]
-    choices: Choices
+    choices: LabChoices
 
     def of(self, hosts: Group) -> tuple[LabMachine, ...]:
         """Return the hosts that a data file calls ``hosts``."""

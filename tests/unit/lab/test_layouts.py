@@ -9,7 +9,7 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.lab.layout import Lab
-from scaler.lab.layouts import Choices, LabLayout, LabProxyMode, LabRuntime, build, combinations
+from scaler.lab.layouts import LabChoices, LabLayout, LabProxyMode, LabRuntime, build, combinations
 from scaler.lab.layouts.model import read
 from scaler.lab.layouts.quirks import with_quirks
 from scaler.lab.networks import LabNetwork
@@ -65,7 +65,7 @@ def test_the_api_server_has_a_valid_certificate_that_openssl_refuses(tmp_path: P
 
 @pytest.mark.parametrize("name", LabLayout)
 def test_a_network_daemonset_replaces_the_bridge_and_its_routes(name: LabLayout) -> None:
-    layout = read(name, Choices(LabNetwork.calico_bgp))
+    layout = read(name, LabChoices(LabNetwork.calico_bgp))
     assert [each for each in (*layout.files, *layout.units) if re.search("routes|/cni/", each)] == []
     assert any("calico" in each.key for each in layout.certificates) is (name is LabLayout.kubeasz)
 
@@ -73,16 +73,16 @@ def test_a_network_daemonset_replaces_the_bridge_and_its_routes(name: LabLayout)
 @pytest.mark.parametrize(
     ("layout", "choices", "message"),
     [
-        (None, Choices(dns_cache=True), "need --layout"),
-        (None, Choices(LabNetwork.calico_ipip), "m1 .* ipip"),
-        (LabLayout.cby, Choices(LabNetwork.calico_policy), "calico-policy"),
-        (LabLayout.cby, Choices(proxy_mode=LabProxyMode.nftables), "no mode nftables"),
-        (LabLayout.opt_kubernetes, Choices(runtime=LabRuntime.docker), "no dockershim"),
-        (LabLayout.opt_kubernetes, Choices(proxy_mode=LabProxyMode.ipvs), "m1 .* ip_vs"),
+        (None, LabChoices(dns_cache=True), "need --layout"),
+        (None, LabChoices(LabNetwork.calico_ipip), "m1 .* ipip"),
+        (LabLayout.cby, LabChoices(LabNetwork.calico_policy), "calico-policy"),
+        (LabLayout.cby, LabChoices(proxy_mode=LabProxyMode.nftables), "no mode nftables"),
+        (LabLayout.opt_kubernetes, LabChoices(runtime=LabRuntime.docker), "no dockershim"),
+        (LabLayout.opt_kubernetes, LabChoices(proxy_mode=LabProxyMode.ipvs), "m1 .* ip_vs"),
     ],
 )
 def test_a_cluster_that_could_not_start_is_refused(
-    tmp_path: Path, layout: LabLayout | None, choices: Choices, message: str
+    tmp_path: Path, layout: LabLayout | None, choices: LabChoices, message: str
 ) -> None:
     with pytest.raises(InputError, match=message):
         combinations.check(layout, choices, "1.30.14", ["m1"], tmp_path)
