@@ -63,7 +63,7 @@ def collect(session: Session) -> Status:
     for name, host in hosts.items():
         work[f"host {name}"] = partial(status_hosts.inspect, session, host, fronts.get(name), snapshots[name])
     for master in cluster.masters:
-        work[f"tls {master.name}"] = partial(session.certificate_at, master.address, 6443)
+        work[f"tls {master.name}"] = partial(session.certificate_at, master.address, cluster.settings.api_server_port)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
@@ -228,7 +228,7 @@ def _certificates(
         if isinstance(shown, ScalerError):
             unknown.append(_unknown(f"certificate of {master.name}'s API server", shown))
         else:
-            pems.append((master.name, f"{master.address}:6443", shown.encode()))
+            pems.append((master.name, cluster.settings.endpoint_for(master, master=True), shown.encode()))
     for name, snapshot in snapshots.items():
         if not isinstance(snapshot.running, ScalerError):
             pems += [(name, what, pem.encode()) for what, many in snapshot.running.certificates.items() for pem in many]
