@@ -81,6 +81,7 @@ class JoinContext(Protocol):
     clock: Clock
     masters: list[Host]
     pod_cidrs: dict[str, str]
+    addresses6: dict[str, str]
     tokens: dict[str, str]
     measures: dict[str, Any]
     store: Store

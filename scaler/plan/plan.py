@@ -63,7 +63,7 @@ class NodeEntries(Value):
     file: str = ""
     route: str = ""
     after: str = ""
-    # The IPv6 addresses of the plan's hosts, by name, if files have them.
+    # The IPv6 addresses of the plan's hosts, by name, if files have them; empty for a host that may be powered off.
     addresses6: dict[str, str] = Field(default={}, exclude_if=lambda addresses: not addresses)
 
     @property

@@ -59,6 +59,8 @@ class StepContext(RunContext):
     etcd: Etcd
     masters: list[Host]
     pod_cidrs: dict[str, str] = field(default_factory=dict)
+    # The IPv6 addresses that the plan does not have, by host.
+    addresses6: dict[str, str] = field(default_factory=dict)
     tokens: dict[str, str] = field(default_factory=dict)
     # By host: a file that is locked while its binaries are sent ahead.
     sending: dict[str, str] = field(default_factory=dict)

@@ -38,7 +38,7 @@ def _load(text: str) -> dict[str, Any]:
 
 SET = _load(TEXT)
 # A commented variable is a comment that YAML would read as one: "# name: value".
-COMMENTED = dict(re.findall(r"^# ([a-z_]+): (.+)$", TEXT, flags=re.MULTILINE))
+COMMENTED = dict(re.findall(r"^# ([a-z0-9_]+): (.+)$", TEXT, flags=re.MULTILINE))
 
 
 def _role_options() -> set[str]:
@@ -75,7 +75,7 @@ def test_the_example_reads_with_every_variable_set(tmp_path: Path) -> None:
     whole = tmp_path / "whole"
     shutil.copytree(EXAMPLE, whole)
     # No two hosts can have the same node_ip.
-    everything = re.sub(r"^# (?!node_ip:)([a-z_]+: .+)$", r"\1", TEXT, flags=re.MULTILINE)
+    everything = re.sub(r"^# (?!node_ip6?:)([a-z0-9_]+: .+)$", r"\1", TEXT, flags=re.MULTILINE)
     (whole / "group_vars" / "all.yml").write_text(everything, encoding="utf-8")
     cluster = inventory.read(whole)
     assert cluster.settings.master_is_worker is False

@@ -14,6 +14,7 @@ from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.kube import kubeconfig
+from scaler.gateways.kube import nodes as kube_nodes
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import accept_ra_settings, node_ip6
@@ -206,8 +207,9 @@ class ModelNodes(NodeInstaller):
 
     def issue_credentials(self, context: JoinContext, hosts: Sequence[Host]) -> dict[str, str]:
         """Request the certificates of all hosts, then write each host's credentials."""
-        model, objects, keys = self._model, [], {}
-        for values in (self._values(context, host) for host in hosts):
+        model, results = self._model, on_each(hosts, lambda host: self._values(context, host))
+        objects, keys = [], {}
+        for values in (each for each in results.values() if not isinstance(each, ScalerError)):
             for signer, subject in _subjects(model, values):
                 name, key = f"scaler-{context.run}-{secrets.token_hex(6)}", new_key()
                 purpose = "server auth" if signer == SERVING_SIGNER else "client auth"
@@ -223,7 +225,7 @@ class ModelNodes(NodeInstaller):
                 values, signer, private = keys[name]
                 for file, content in _files(model, values, signer, Pair(base64.b64decode(certificate), private), ca):
                     write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
-        return {}
+        return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
 
     def describe_files(self, settings: Settings) -> list[str]:
         """Name the model, and its programs, units and images."""
@@ -283,8 +285,13 @@ class ModelNodes(NodeInstaller):
         )
 
     def _values(self, context: JoinContext, host: Host) -> NodeValues:
+        second = context.addresses6.get(host.name) or self._addresses6.get(host.name, "")
+        if host.name in self._addresses6 and not second:
+            found = kube_nodes(context.kube, [self._source.compared or self._model.reference])
+            second = node_ip6(context.ssh, host, first_ipv6(node.internal_ip6 for node in found))
+            context.addresses6[host.name] = second
         cidrs = split_pair(context.pod_cidrs.get(host.name, ""))
-        return NodeValues(host.name, host.address, self._addresses6.get(host.name, ""), *cidrs)
+        return NodeValues(host.name, host.address, second, *cidrs)
 
 
 def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, CertificateSubject]]:
@@ -444,8 +451,10 @@ def _choose_ipv6(
             f"{model.reference} has IPv6 routes to the pods of other nodes, but no Node reports an IPv6 address",
             hint="give each kubelet --node-ip=IPV4,IPV6, then run: scaler adopt --refresh; nothing was changed",
         )
-    chosen = {}
-    for name, result in on_each(hosts, lambda host: node_ip6(session.ssh, host, near)).items():
+    chosen = {host.name: host.node_ip6 or "" for host in hosts}
+    # A host with power control may be off until the run boots it.
+    running = [host for host in hosts if not host.power]
+    for name, result in on_each(running, lambda host: node_ip6(session.ssh, host, near)).items():
         if isinstance(result, ScalerError):
             raise result
         chosen[name] = result

@@ -34,14 +34,15 @@ def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     planned, blocks = [host.name for host in plan.reachable(plan.hosts)], {host.name: "" for host in hosts}
     routes_on = {*entries.routes_on, *planned} - blocks.keys() if entries.file else ()
     names = dict.fromkeys((*entries.names_on, *planned), blocks)
-    return _write_entries(context, names, routes_on, _routes(entries, hosts, {}))
+    return _write_entries(context, names, routes_on, _routes(context, hosts, {}))
 
 
-def _routes(entries: NodeEntries, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
+def _routes(context: StepContext, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
     """Return the pod CIDR for each address of ``hosts``; "" for a host without one."""
+    addresses6 = (context.plan.entries or NodeEntries()).addresses6 | context.addresses6
     routes: dict[str, str] = {}
     for host in hosts:
-        addresses = (host.address, entries.addresses6.get(host.name, ""))
+        addresses = (host.address, addresses6.get(host.name, ""))
         routes |= by_family(addresses, split_pair(pod_cidrs.get(host.name, "")))
     return routes
 
@@ -132,7 +133,7 @@ class AddEntries:
         for host in hosts:
             others = [line for line in shared if line.split()[1:2] != [host.name]]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        routes = _routes(entries, hosts, context.pod_cidrs)
+        routes = _routes(context, hosts, context.pod_cidrs)
         failures, new = _write_entries(context, names, routes_on, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures

@@ -95,8 +95,6 @@ class Calico(Network):
     full: tuple[str, ...] = ()
     # Labels that scaler will give to hosts that are not nodes yet.
     labels: dict[str, dict[str, str]] = Field(default={})
-    # The cluster's own etcd members that Calico uses as its datastore.
-    endpoints: tuple[str, ...] = ()
 
 
 class Datastore(Protocol):

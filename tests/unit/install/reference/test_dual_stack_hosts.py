@@ -16,6 +16,7 @@ from scaler.gateways.ssh import SshResult, host_files
 from scaler.install.installer import node_installer
 from scaler.install.reference import master, master_bundle, master_credentials, workers
 from scaler.install.reference.found import ComponentFiles, FoundFile
+from scaler.model.power import Power
 from scaler.model.state import Node
 from scaler.pki.certificates import Pair, alternative_names
 from tests.fakes.context import Fakes, host
@@ -85,6 +86,14 @@ def test_a_new_node_gets_its_own_ranges_and_all_routes(tmp_path: Path, *, alloca
     wanted = '"10.244.0.0/24" "fd00:2::/120" --node-ip=10.0.0.9,fd00::9' + ROUTES.format(1) + ROUTES.format(2)
     assert sorted(files[OTHER].read_text().split("\n")) == sorted(wanted.split("\n"))
     assert files[ACCEPT_RA].read_text() == "net/ipv6/conf/eth0.7/accept_ra = 2\n"
+
+
+def test_the_address_of_a_host_that_is_off_is_read_after_its_boot(tmp_path: Path) -> None:
+    context, off = registered(tmp_path), NEW.model_copy(update={"power": Power.model_construct(power="command")})
+    context.ssh = TableSsh(lambda _host, _argv: SshResult(255, "", "No route to host"))
+    entries = workers.entries_to_add(context, context.plan.from_model.model, examples.state(dual(1, 2).node), [off])
+    context.plan, context.ssh = context.plan.model_copy(update={"entries": entries}), SSH
+    assert node_installer(context.plan).addresses(context, off) == {"10.0.0.9", "fd00::9"}
 
 
 def test_existing_nodes_get_both_routes_until_a_rollback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
