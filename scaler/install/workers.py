@@ -19,7 +19,7 @@ from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
-from scaler.gateways.ssh.addresses import accept_ra_settings, ipv6_addresses, node_ip6
+from scaler.gateways.ssh.addresses import accept_ra_sysctls, ipv6_addresses, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
@@ -417,7 +417,7 @@ def _ipv6_variables(context: JoinContext, host: Host) -> dict[str, Any]:
     if not context.cluster.settings.dual_stack:
         return {}
     near = first_ipv6(node.internal_ip6 for node in nodes(context.kube, [master.name for master in context.masters]))
-    return {"node_ip6": node_ip6(context.ssh, host, near), "host_accept_ra": accept_ra_settings(context.ssh, host)}
+    return {"node_ip6": node_ip6(context.ssh, host, near), "host_accept_ra": accept_ra_sysctls(context.ssh, host)}
 
 
 def roles_of(playbook: str) -> list[str]:

@@ -424,7 +424,7 @@ runc_version: "1.4.5"
 # The Node's pod CIDR, or its pair. Empty leaves the CNI configuration that is on the host.
 # node_pod_cidr: ""
 
-# On a dual-stack node with routes from router advertisements, lines like "net/ipv6/conf/eth0/accept_ra = 2".
+# Sysctls like net/ipv6/conf/eth0/accept_ra that a dual-stack node sets to 2, to keep routes from router advertisements.
 # host_accept_ra: []
 
 # The CA's certificate on this machine. By default ca.crt in pki_dir.

@@ -52,12 +52,12 @@ def node_ip6(ssh: Ssh, host: Host, near: str = "") -> str:
     return chosen
 
 
-def accept_ra_settings(ssh: Ssh, host: Host) -> list[str]:
-    """Return the sysctls with which ``host`` keeps its routes from router advertisements when it forwards IPv6."""
+def accept_ra_sysctls(ssh: Ssh, host: Host) -> list[str]:
+    """Return the sysctls that must be 2, or ``host`` loses its routes from router advertisements when it forwards."""
     routes = ssh.run(host, ["ip", "-6", "route", "show", "proto", "ra"]).out
     names = [f"net/ipv6/conf/{link}/accept_ra" for link in sorted(set(re.findall(r"\bdev ([\w.-]+)", routes)))]
     # With 0, a network manager handles the advertisements in place of the kernel.
-    return [f"{name} = 2" for name in names if ssh.run(host, ["cat", f"/proc/sys/{name}"]).out.strip() in {"1", "2"}]
+    return [name for name in names if ssh.run(host, ["cat", f"/proc/sys/{name}"]).out.strip() in {"1", "2"}]
 
 
 def interface_of(ssh: Ssh, host: Host, address: str) -> str:

@@ -17,7 +17,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.kube import nodes as kube_nodes
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
-from scaler.gateways.ssh.addresses import accept_ra_settings, node_ip6
+from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
 from scaler.install.reference.build import differences
@@ -255,8 +255,8 @@ class ModelNodes(NodeInstaller):
         model = self._model.with_masters({master.name: master.address for master in context.masters})
         values = self._values(context, host)
         dual_stack = values.node_ip6 or context.cluster.settings.dual_stack
-        if dual_stack and (lines := accept_ra_settings(context.ssh, host)):
-            files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: "\n".join([*lines, ""])}
+        if dual_stack and (text := "".join(f"{name} = 2\n" for name in accept_ra_sysctls(context.ssh, host))):
+            files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: text}
             model = model.model_copy(update={"files": files, "texts": texts})
         client = binaries.image_client(model, context.cluster.settings.kubernetes_version)
         return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name), client)

@@ -6,7 +6,7 @@ argument_specs:
       host_accept_ra:
         type: list
         elements: str
-        description: Sysctls that keep routes from router advertisements; set before IPv6 forwarding.
+        description: Sysctls that are set to 2 before IPv6 forwarding, to keep routes from router advertisements.
       host_modules:
         type: list
         description: Kernel modules loaded at boot.
