@@ -747,11 +747,7 @@ class Bundle:
             for why in remove_chains(containers):
                 self.module.warn(f"rules of Kubernetes are left in the packet filter: {why}")
             remove_networks(self.module.params["networks"])
-        stays = []
-        if any(name.endswith("/dockerd") and not kept for name, kept in files.items()):
-            # Docker came with the node, and is removed with it.
-            run(["ip", "link", "delete", "docker0"])
-            stays.append("Docker's rules in iptables, until you reboot it")
+        stays = remove_docker_bridge(files)
         remove(KNOWN)
         before = receipt.get("before", {"paths": {}, "mounts": []})
         stays += restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
@@ -808,6 +804,14 @@ class Bundle:
         if other:
             whose = f"node {claim.get('node')} of cluster {claim.get('cluster')}"
             self.module.fail_json(msg=f"this host is {whose}; nothing was changed")
+
+
+def remove_docker_bridge(files: Dict[str, Optional[str]]) -> List[str]:
+    """Remove docker0 if Docker came with the receipt's ``files``; return what stays of that Docker."""
+    if not any(name.endswith("/dockerd") and not kept for name, kept in files.items()):
+        return []
+    run(["ip", "link", "delete", "docker0"])
+    return ["Docker's rules in iptables, until you reboot it"]
 
 
 def kept_name(dest: str) -> str:

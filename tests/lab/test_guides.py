@@ -27,6 +27,7 @@ GUIDES = {
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
     shape = ["--workers=2", *GUIDES[request.param].split()]
     with adopted(request.param, tmp_path_factory.mktemp("home"), shape, ["--masters=2"]) as found:
+        assert found.json("adopt", "--refresh", "--with-keys", "--name", "prod")[0] == 0
         found.put_on_standby("m2", "n2")
         if request.param is LabLayout.opt_kubernetes:
             found.share_the_vip_with("m2")

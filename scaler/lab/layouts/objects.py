@@ -52,8 +52,12 @@ def of_network(build: Build, store: Path) -> list[JsonObject]:
         paths = {"ca": layout.cas[client.ca].certificate, "cert": client.certificate, "key": client.key}
         pems = {name: master.exec(["cat", path]).out for name, path in paths.items()}
         calico.use_etcd(found, ",".join(f"https://{each.address}:2379" for each in build.of("etcd")), paths, pems)
-    for each in found:
-        for volume in each["spec"]["template"]["spec"]["volumes"] if each["kind"] == "DaemonSet" else ():
+    for pod in (each["spec"]["template"]["spec"] for each in found if each["kind"] in {"DaemonSet", "Deployment"}):
+        for volume in pod.get("volumes", ()):
             if volume.get("hostPath", {}).get("path") == "/opt/cni/bin":
                 volume["hostPath"]["path"] = layout.directory_of("bridge")
+        # A probe starts a large program, which takes an emulated machine many seconds.
+        for container in pod["containers"] if any(host.spec.vm for host in build.workers) else ():
+            container.pop("livenessProbe", None)
+            container.get("readinessProbe", {}).update(periodSeconds=30, timeoutSeconds=60)
     return found
