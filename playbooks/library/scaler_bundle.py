@@ -22,8 +22,12 @@ description:
 options:
   files: {description: Files, type: list, elements: dict, default: []}
   units: {description: 'Units in the order in which they start ({name}). A start is waited for, with {start_seconds} for
-          that long at most: one that is at it then goes on by itself', type: list, elements: dict, default: []}
+          that long at most: one that is at it then goes on by itself. With {may_fail} a failed start is no error',
+          type: list, elements: dict, default: []}
   users: {description: 'System users to create first ({name, home})', type: list, elements: dict, default: []}
+  groups: {description: System groups to create first, type: list, elements: str, default: []}
+  owners: {description: 'For new directories that do not belong to root, {owner, group} by path', type: dict,
+           default: {}}
   payload: {description: Archive on the host with what was missing, type: str}
   sent: {description: 'Directory that may have an archive that was sent ahead; with present it is used, and removed',
          type: str}
@@ -104,7 +108,7 @@ from scaler_edits import Written, is_plain, is_text
 from scaler_kernel import record_kernel, restore_kernel
 from scaler_module import NOT_FOUND, TIMED_OUT, Module, limit_text, read, remove, run, scaled
 from scaler_networks import remove_networks
-from scaler_pods import end_pods, mounts_below, remove_containers, unmount
+from scaler_pods import end_pods, mounts_below, remove_containers, remove_docker_containers, unmount
 from scaler_rules import remove_chains
 
 CACHE = Path("/var/cache/scaler")
@@ -332,6 +336,7 @@ class Bundle:
         self.here: Set[str] = set()
         self.made: List[str] = []
         self.new_users: List[str] = []
+        self.new_groups: List[str] = []
         self.notices: List[str] = []
 
     def fail(self, message: str, **more: object) -> NoReturn:
@@ -342,7 +347,7 @@ class Bundle:
             with contextlib.suppress(OSError):
                 Path(directory).rmdir()
         if self.staged:
-            remove_users(self.new_users)
+            remove_accounts(self.new_users, self.new_groups)
         self.module.fail_json(msg="\n".join([message, *self.notices]), **more)
         raise SystemExit(1)
 
@@ -438,7 +443,15 @@ class Bundle:
         return state
 
     def make_users(self) -> None:
-        """Make the system users that files will belong to."""
+        """Make the system groups and users that files and units name."""
+        for name in self.module.params["groups"]:
+            try:
+                grp.getgrnam(name)
+            except KeyError:
+                self.new_groups.append(name)
+                done = run(["groupadd", "--system", name])
+                if done.returncode != 0:
+                    self.fail(f"group {name} cannot be created: {done.stderr.strip()}")
         for user in self.module.params["users"]:
             try:
                 pwd.getpwnam(user["name"])
@@ -578,6 +591,8 @@ class Bundle:
             self.must_lead_somewhere(directory)
             directory.mkdir(mode=0o755)
             self.made.append(str(directory))
+            if str(directory) in self.module.params["owners"]:
+                os.chown(str(directory), *owner_of(self.module.params["owners"][str(directory)]))
 
     def must_lead_somewhere(self, path: Path) -> None:
         """End where ``path`` is a link to nothing."""
@@ -592,6 +607,8 @@ class Bundle:
         receipt = self.read_receipt() or {"files": {}, "units": [], "directories": [], "before": before}
         receipt["directories"] += self.made
         receipt["users"] = [*receipt.get("users", ()), *self.new_users]
+        if self.new_groups:
+            receipt["groups"] = [*receipt.get("groups", ()), *self.new_groups]
         for file in changed:
             dest = Path(file["dest"])
             if file["dest"] in receipt["files"]:
@@ -665,7 +682,7 @@ class Bundle:
             verb = "start" if name not in restart else "reload" if active and reload else "restart"
             acted.append(name)
             why = act(verb, name, float(unit.get("start_seconds", 0)))
-            if why:
+            if why and not unit.get("may_fail"):
                 self.fail(f"{name} does not start: {why}", log=log_of(name))
         return acted
 
@@ -719,7 +736,7 @@ class Bundle:
         written = Written(self.receipt.parent)
         notices = written.before_removal(sorted(files))
         units = [unit["name"] for unit in receipt["units"]]
-        beside = [os.path.dirname(name) for name in files if name.endswith("/ctr")]
+        beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
         os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
         containers = self.stop(receipt["units"])
         for command in self.module.params["before"]:
@@ -730,9 +747,10 @@ class Bundle:
             for why in remove_chains(containers):
                 self.module.warn(f"rules of Kubernetes are left in the packet filter: {why}")
             remove_networks(self.module.params["networks"])
+        stays = remove_docker_bridge(files)
         remove(KNOWN)
         before = receipt.get("before", {"paths": {}, "mounts": []})
-        stays = restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
+        stays += restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
         # Receipts of older versions do not have the state of these.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
         for directory in dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known)):
@@ -745,7 +763,7 @@ class Bundle:
         for unit in receipt["units"]:
             if unit["active"]:
                 systemctl("start", unit["name"])
-        remove_users(receipt.get("users", []))
+        remove_accounts(receipt.get("users", []), receipt.get("groups", []))
         self.receipt.unlink()
         written.forget(sorted(files))
         with contextlib.suppress(OSError):
@@ -760,8 +778,12 @@ class Bundle:
         if not names:
             return containers
         if self.module.params["pods"]:
-            systemctl("stop", *[name for name in names if name != "containerd.service"])
+            # Docker may require flanneld, and would stop with it.
+            runtime = [name for name in names if name.startswith(("containerd", "docker", "flannel"))]
+            systemctl("stop", *[name for name in names if name not in runtime])
             containers = remove_containers()
+            if any(name.startswith("docker") for name in runtime):
+                containers |= remove_docker_containers()
         systemctl("stop", *names)
         systemctl("disable", "--no-reload", *[unit["name"] for unit in units if not unit["enabled"]])
         return containers
@@ -784,15 +806,25 @@ class Bundle:
             self.module.fail_json(msg=f"this host is {whose}; nothing was changed")
 
 
+def remove_docker_bridge(files: Dict[str, Optional[str]]) -> List[str]:
+    """Remove docker0 if Docker came with the receipt's ``files``; return what stays of that Docker."""
+    if not any(name.endswith("/dockerd") and not kept for name, kept in files.items()):
+        return []
+    run(["ip", "link", "delete", "docker0"])
+    return ["Docker's rules in iptables, until you reboot it"]
+
+
 def kept_name(dest: str) -> str:
     """Return the name under which the file that was at ``dest`` before the bundle is kept."""
     return hashlib.sha256(dest.encode()).hexdigest()
 
 
-def remove_users(names: List[str]) -> None:
-    """Remove the system users that were made for the files."""
-    for name in names:
+def remove_accounts(users: List[str], groups: List[str]) -> None:
+    """Remove the system users and groups that were made for the bundle."""
+    for name in users:
         run(["userdel", name])
+    for name in groups:
+        run(["groupdel", name])
 
 
 def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:

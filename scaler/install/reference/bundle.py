@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
-from scaler.install.reference import binaries
+from scaler.install.reference import binaries, units
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 PLAYBOOK = "worker_from_model.yml"
 _LOADERS = {"systemd-modules-load.service": "/etc/modules", "systemd-sysctl.service": "/etc/sysctl"}
+_AT_BOOT = "/etc/systemd/system/multi-user.target.wants"
 _RENEWAL_FLAG = "--rotate-certificates"
 _RENEWAL_FIELD = re.compile(r"(?m)^([^#\n]*\brotateCertificates\"?: *)\w+")
 
@@ -36,7 +37,12 @@ def _archives(images: Mapping[str, str]) -> dict[str, str]:
 
 
 def install_variables(
-    model: WorkerModel, values: NodeValues, routes: Mapping[str, str], images: Mapping[str, str], private: Path
+    model: WorkerModel,
+    values: NodeValues,
+    routes: Mapping[str, str],
+    images: Mapping[str, str],
+    private: Path,
+    image_client: str = "ctr",
 ) -> dict[str, Any]:
     """Return the playbook's variables that install one worker; its texts are written to the directory ``private``."""
     files = binary_files(model, images)
@@ -49,14 +55,27 @@ def install_variables(
     # The kubelet replaces this link when it renews its certificate, and refuses to replace a file.
     files.append({"dest": values.fill(current_certificate(model)), "link": "kubelet-client-first.pem"})
     loaders = [unit for unit, place in _LOADERS.items() if any(path.startswith(place) for path in model.files)]
+    static = units.without_install(model)
+    files += [{"dest": f"{_AT_BOOT}/{unit}", "link": path} for unit, path in static.items()]
+    names = [*loaders, *model.setup_units, *model.units]
+    owners = {
+        values.fill(path): dict(zip(("owner", "group"), owner.split(":"), strict=True))
+        for path, owner in model.owners.items()
+    }
     return {
         "scaler_model": {
+            "users": [{"name": name, "home": "/"} for name in units.users(model)],
+            "groups": units.groups(model),
+            "owners": owners,
             "store": binaries.directory(),
-            "files": [{**file, "units": [*loaders, *model.units]} for file in files],
-            "units": [{"name": name, "enabled": name not in loaders} for name in (*loaders, *model.units)],
+            "files": [{**file, **owners.get(file["dest"], {}), "units": names} for file in files],
+            "units": [
+                {"name": name, "enabled": name not in {*loaders, *static}, "may_fail": name in model.setup_units}
+                for name in names
+            ],
             "directories": [values.fill(path) for path in model.directories],
             "wipe": [values.fill(path) for path in _emptied_directories(model)],
-            "ctr": model.path_of("ctr"),
+            "import_command": binaries.import_command(image_client),
             "images": list(_archives(images)),
             "restart_journal": any(path.startswith("/etc/systemd/journald.conf") for path in model.files),
         }
@@ -85,6 +104,9 @@ def _emptied_directories(model: WorkerModel) -> list[str]:
     own = [kubelet.root_dir, kubelet.cert_dir, *(path for path in model.directories if path.endswith("/logs"))]
     return [
         f"{kubelet.root_dir}/pods",
+        *(["/var/lib/dockershim", "/var/lib/cri-dockerd"] if model.path_of("dockerd") else []),
+        # Docker before 23 writes a key there.
+        *(["/etc/docker"] if model.path_of("dockerd") in model.programs else []),
         *filter(re.compile(r"/kubelet$|(kube|k8s)[^/]*/(ssl|pki|cert|logs)$").search, own),
     ]
 

@@ -14,9 +14,10 @@ from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.kube import kubeconfig
+from scaler.gateways.kube import nodes as kube_nodes
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
-from scaler.gateways.ssh.addresses import accept_ra_settings, node_ip6
+from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
 from scaler.install.reference.build import differences
@@ -206,8 +207,9 @@ class ModelNodes(NodeInstaller):
 
     def issue_credentials(self, context: JoinContext, hosts: Sequence[Host]) -> dict[str, str]:
         """Request the certificates of all hosts, then write each host's credentials."""
-        model, objects, keys = self._model, [], {}
-        for values in (self._values(context, host) for host in hosts):
+        model, results = self._model, on_each(hosts, lambda host: self._values(context, host))
+        objects, keys = [], {}
+        for values in (each for each in results.values() if not isinstance(each, ScalerError)):
             for signer, subject in _subjects(model, values):
                 name, key = f"scaler-{context.run}-{secrets.token_hex(6)}", new_key()
                 purpose = "server auth" if signer == SERVING_SIGNER else "client auth"
@@ -223,7 +225,7 @@ class ModelNodes(NodeInstaller):
                 values, signer, private = keys[name]
                 for file, content in _files(model, values, signer, Pair(base64.b64decode(certificate), private), ca):
                     write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
-        return {}
+        return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
 
     def describe_files(self, settings: Settings) -> list[str]:
         """Name the model, and its programs, units and images."""
@@ -253,10 +255,11 @@ class ModelNodes(NodeInstaller):
         model = self._model.with_masters({master.name: master.address for master in context.masters})
         values = self._values(context, host)
         dual_stack = values.node_ip6 or context.cluster.settings.dual_stack
-        if dual_stack and (lines := accept_ra_settings(context.ssh, host)):
-            files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: "\n".join([*lines, ""])}
+        if dual_stack and (text := "".join(f"{name} = 2\n" for name in accept_ra_sysctls(context.ssh, host))):
+            files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: text}
             model = model.model_copy(update={"files": files, "texts": texts})
-        return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name))
+        client = binaries.image_client(model, context.cluster.settings.kubernetes_version)
+        return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name), client)
 
     def start_kubelet(self, context: JoinContext, host: Host) -> bool:
         """Check only for the serving certificate: the kubelet has started with its client certificate."""
@@ -282,8 +285,13 @@ class ModelNodes(NodeInstaller):
         )
 
     def _values(self, context: JoinContext, host: Host) -> NodeValues:
+        second = context.addresses6.get(host.name) or self._addresses6.get(host.name, "")
+        if host.name in self._addresses6 and not second:
+            found = kube_nodes(context.kube, [self._source.compared or self._model.reference])
+            second = node_ip6(context.ssh, host, first_ipv6(node.internal_ip6 for node in found))
+            context.addresses6[host.name] = second
         cidrs = split_pair(context.pod_cidrs.get(host.name, ""))
-        return NodeValues(host.name, host.address, self._addresses6.get(host.name, ""), *cidrs)
+        return NodeValues(host.name, host.address, second, *cidrs)
 
 
 def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, CertificateSubject]]:
@@ -327,13 +335,14 @@ def copy_from_node(
     session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
 ) -> FromModel:
     """Copy programs and images from the ``running`` node, if there is one."""
-    settings, ctr = session.cluster.settings, model.path_of("ctr")
+    settings = session.cluster.settings
+    client = binaries.image_client(model, settings.kubernetes_version)
     hosts = [session.cluster.hosts()[running.node.name]] if running else []
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
-    wanted = (settings.pause_image, settings.verify_image) if ctr else ()
-    images = {image: binaries.fetch_image(session.ssh, host, ctr, image) for image in wanted for host in hosts}
+    wanted = (settings.pause_image, settings.verify_image) if client else ()
+    images = {image: binaries.fetch_image(session.ssh, host, client, image) for image in wanted for host in hosts}
     binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
         model=model.with_nodes(running.found.node_names if running else ()),
@@ -442,8 +451,10 @@ def _choose_ipv6(
             f"{model.reference} has IPv6 routes to the pods of other nodes, but no Node reports an IPv6 address",
             hint="give each kubelet --node-ip=IPV4,IPV6, then run: scaler adopt --refresh; nothing was changed",
         )
-    chosen = {}
-    for name, result in on_each(hosts, lambda host: node_ip6(session.ssh, host, near)).items():
+    chosen = {host.name: host.node_ip6 or "" for host in hosts}
+    # A host with power control may be off until the run boots it.
+    running = [host for host in hosts if not host.power]
+    for name, result in on_each(running, lambda host: node_ip6(session.ssh, host, near)).items():
         if isinstance(result, ScalerError):
             raise result
         chosen[name] = result

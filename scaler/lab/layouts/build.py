@@ -18,10 +18,10 @@ from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, images, inventory
 from scaler.lab.components.store import architecture_here
-from scaler.lab.layouts import Choices, LabLayout, LabRuntime, docker, objects, registry
+from scaler.lab.layouts import LabChoices, LabLayout, LabRuntime, docker, objects, registry
 from scaler.lab.layouts.hosts import place, share
 from scaler.lab.layouts.model import read
-from scaler.lab.layouts.values import Build, Placement, address6
+from scaler.lab.layouts.values import Build, Placement
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, role_of
 from scaler.lab.tools import wait_until
@@ -80,15 +80,13 @@ def ensure(
     progress: Callable[[str], None],
     *,
     vip: bool,
-    choices: Choices,
+    choices: LabChoices,
 ) -> None:
     """Set up the cluster unless it exists: every host is a part of it but the last worker, which stays empty.
 
     With a ``vip`` and no hosts for load balancers, these run on the masters.
     """
     layout, now = read(name, choices), datetime.now(UTC)
-    for host in hosts if layout.dual_stack else ():
-        host.exec(["ip", "address", "replace", f"{address6(str(host.address))}/64", "dev", "host0", "nodad"])
     if (lab.root / _COMPLETE).exists():
         return
     if (lab.root / _STARTED).exists():
