@@ -20,6 +20,8 @@ OF_KUBERNETES = (
     LOCALNET,
     "net/ipv4/conf/all/arp_ignore",
     "net/ipv4/conf/all/arp_announce",
+    "net/ipv4/conf/all/rp_filter",
+    "net/ipv4/fib_multipath_use_neigh",
     "net/ipv4/vs/*",
     "net/bridge/bridge-nf-call-*",
     "net/netfilter/nf_conntrack_max",

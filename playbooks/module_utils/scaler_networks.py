@@ -23,7 +23,10 @@ SETS = re.compile(
 TABLES = re.compile(r"table (\w+ (?:calico|flannel-ipv[46]|kube-proxy))")
 # How Cilium has named its programs: by file, later by function.
 PROGRAMS = re.compile(r"pref (\d+) bpf .*handle (\S+) (?:bpf_(?:netdev|network|host|lxc|overlay)|cil_|cilium)")
-PINS = ("/sys/fs/bpf/cilium", "/sys/fs/bpf/tc/globals/cilium_*")
+# Cilium's pinned eBPF objects, and its file that turns rp_filter off at every boot.
+FILES = ("/sys/fs/bpf/cilium", "/sys/fs/bpf/tc/globals/cilium_*", "/etc/sysctl.d/99-zzz-override_cilium.conf")
+PROXY_RULES = re.compile(r"from all fwmark (0x[2ab]00/0xf00) lookup (200[45])\b")
+LOCAL_RULES = re.compile(r"(\d+):\s+from all lookup local\b")
 
 
 def remove_networks(cidrs: Collection[str]) -> None:
@@ -46,9 +49,25 @@ def remove_networks(cidrs: Collection[str]) -> None:
             run("ipset", "destroy", name)
     for table in TABLES.findall(run("nft", "list", "tables")):
         run("nft", "delete", "table", *table.split())
-    for pattern in PINS:
-        for pin in Path("/").glob(pattern[1:]):
-            shutil.rmtree(pin, ignore_errors=True) if pin.is_dir() else pin.unlink()
+    for family in ("-4", "-6"):
+        _restore_routing_rules(family)
+    for pattern in FILES:
+        for path in Path("/").glob(pattern[1:]):
+            shutil.rmtree(path, ignore_errors=True) if path.is_dir() else path.unlink()
+
+
+def _restore_routing_rules(family: str) -> None:
+    """Remove the rules and tables of Cilium's proxy, and move the rule for local addresses back to priority 0."""
+    rules = run("ip", family, "-details", "rule")
+    for mark, table in PROXY_RULES.findall(rules):
+        run("ip", family, "rule", "delete", "fwmark", mark, "table", table)
+        run("ip", family, "route", "flush", "table", table)
+    if re.search(r"(?m)^100:\s+from all lookup local proto kernel", rules):
+        if LOCAL_RULES.findall(rules) == ["100"]:
+            run("ip", family, "rule", "add", "priority", "0", "table", "local", "protocol", "kernel")
+        # A host without such a rule is unreachable.
+        if set(LOCAL_RULES.findall(run("ip", family, "rule"))) - {"100"}:
+            run("ip", family, "rule", "delete", "priority", "100", "table", "local", "protocol", "kernel")
 
 
 def _remove_addresses(family: str, cidr: str) -> None:

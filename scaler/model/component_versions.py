@@ -27,7 +27,7 @@ VARIABLES = {
 DISTRIBUTION = "distribution"
 _PACKAGED = ("runc", "cni-plugins")
 # These are installed only if they are requested.
-_NETWORKS = {"calico", "flannel"}
+_NETWORKS = {"calico", "cilium", "flannel"}
 
 
 class Releases(Value):

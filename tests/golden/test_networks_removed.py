@@ -25,6 +25,8 @@ SITES = """
     ip route add 10.9.0.0/16 via 192.0.2.1
     ipset create blocked hash:net
     nft add table ip site
+    ip link set lo up
+    ip rule add priority 9 fwmark 7 table 7
 """
 NETWORKS = """
     ip link add vxlan.calico type bridge
@@ -41,12 +43,23 @@ NETWORKS = """
     ipset create cali40all-ipam-pools hash:net
     ipset create KUBE-6-CLUSTER-IP hash:ip,port family inet6
     nft add table ip calico
+    for family in -4 -6; do
+        ip $family rule add priority 100 table local protocol kernel
+        ip $family rule delete priority 0 || true
+        ip $family rule add priority 9 fwmark 0x200/0xf00 table 2004 protocol kernel
+        ip $family route add local default dev lo table 2004
+    done
 """
-SHOW = "ip -brief link; ip -brief -4 address; ip -4 route show table all; ipset list -name; nft list tables"
+SHOW = """
+    ip -brief link; ip -brief -4 address; ip -4 route show table all; ipset list -name; nft list tables
+    ip -4 -details rule; ip -6 -details rule
+"""
+WITH_VRFS = "ip rule add priority 32765 table local; ip rule delete priority 0"
 
 
-def test_only_what_networks_created_is_removed(namespace: Namespace) -> None:
-    namespace.run("sh", "-ec", SITES)
+@pytest.mark.parametrize("rules", ["", WITH_VRFS])
+def test_only_what_networks_created_is_removed(namespace: Namespace, rules: str) -> None:
+    namespace.run("sh", "-ec", SITES + rules)
     before = namespace.run("sh", "-c", SHOW)
     namespace.run("sh", "-ec", NETWORKS)
     module = f"PYTHONPATH={assets.PLAYBOOKS / 'module_utils'}"
