@@ -7,6 +7,8 @@ _UNREACHABLE = (
     "awk '/^IcmpMsg:/ { if (n++) { for (i = 2; i <= NF; i++) if (h[i] == \"InType3\") print $i } split($0, h) }' "
     "/proc/net/snmp"
 )
+# How many packets the sender has fragmented itself: FragOKs.
+_FRAGMENTED = "awk '/^Ip: [0-9]/ {print $18} /^Ip6FragOKs/ {print $2}' /proc/net/snmp*"
 
 
 def full_sized(address: str, what: str) -> str:
@@ -25,7 +27,10 @@ def full_sized(address: str, what: str) -> str:
         f"i=0; until ping -c 1 -W 1 -s 56 {address} >/dev/null 2>&1; do i=$((i + 1)); "
         f"[ $i -lt 8 ] || {{ echo 'no answer to ICMP from {what}: the size of packets cannot be tried'; exit 3; }}; "
         f"done; dev={device}; mtu=$(cat /sys/class/net/${{dev:=eth0}}/mtu); "
-        f"a={text}; {big} && exit 0; {big}; s=$?; b={text}; "
+        f"f=$({_FRAGMENTED}); a={text}; {big} && exit 0; {big}; s=$?; b={text}; "
         '[ $s = 0 ] && [ "$a" = "$b" ] && exit 0; '
+        # Cilium sets the MTU on the pod's route, where busybox cannot read it, and loses fragments of ICMP.
+        f'[ "$a" = "$b" ] && [ "$f" != "$({_FRAGMENTED})" ] && '
+        f'{{ echo "the route to {what} has a smaller MTU than $dev: the size of packets cannot be tried"; exit 3; }}; '
         f'echo "a packet of $mtu bytes, the MTU of $dev, to {what} was lost; small ones come back"; exit 1'
     )
