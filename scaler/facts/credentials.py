@@ -124,7 +124,8 @@ def judge(
     identified by its CA or, without one, by its server. If a control plane or etcd also runs on the host, none of the
     files counts as the node's own, since these components may use them, too.
 
-    ``of_network`` are the files that the CNI configuration names; their keys in a node's directories are its own.
+    ``of_network`` are the files that the CNI configuration names. Their keys in a node's directories are its own, and
+    so are the keys beside that configuration.
     """
     configs = {path: config for path, text in files.items() if (config := _parse_kubeconfig(path, text, files))}
     named = [configs[path] for path in parts.kubeconfigs if path in configs]
@@ -136,7 +137,8 @@ def judge(
     own = {path for path in parts.kubeconfigs if path in configs}
     own |= {path for config in named for _, paths in config.users for path in paths}
     own |= {path for path, text in files.items() if _PRIVATE in text and _is_kubelets(path, parts)}
-    keys = (path for path in of_network if _PRIVATE in files.get(path, ""))
+    copies = (path for path in files if "/cni/net.d/" in path and path not in configs)
+    keys = (path for path in (*of_network, *copies) if _PRIVATE in files.get(path, ""))
     own |= {path for path in keys if _below(path, OF_NODES) or "/etc/calico/" in path}
     others = {}
     for path, config in configs.items():

@@ -223,9 +223,14 @@ def complete(
     known = [*known, *of_workers.ignored, *model.files]
     listed = files = {path: file for path, file in of_workers.pod_files.items() if not _is_in(path, known)}
     names = [source.compared] if source.compared else [each.name for each in cluster.masters]
-    if node := next((each for each in map(state.node, names) if each and (source.compared or each.ready)), None):
+    warnings = []
+    for node in (each for each in map(state.node, names) if each and (source.compared or each.ready)):
         host = cluster.hosts()[node.name]
-        needs = inspect(session.ssh, session.kube, host, node, model, known)
+        try:
+            needs = inspect(session.ssh, session.kube, host, node, model, known)
+        except ScalerError as e:
+            warnings.append(f"no files for pods are copied from {node.name}: {e.message}")
+            continue
         # A master may have its own certificate at a path where all workers have the same.
         files = needs.decided({p: file.copied for p, file in listed.items() if source.compared or not file.copied})
         if not source.compared:
@@ -233,8 +238,9 @@ def complete(
             files = listed | {path: file for path, file in files.items() if file.required or path in listed}
         model = _with_copies(session.ssh, host, model, [p for p in files if files[p].copied and p in needs.needed])
         model = model.model_copy(update={"directories": (*model.directories, *needs.directories)})
+        break
     files = {path: file.model_copy(update={"copied": path in model.files}) for path, file in files.items()}
-    warnings = list(_check_hosts(session.ssh, hosts, {path: file for path, file in files.items() if not file.copied}))
+    warnings += _check_hosts(session.ssh, hosts, {p: file for p, file in files.items() if not file.copied}, warnings)
     return source.model_copy(update={"model": model.model_copy(update={"pod_files": files})}), warnings
 
 
@@ -247,7 +253,7 @@ def _with_copies(ssh: Ssh, host: Host, model: WorkerModel, paths: Sequence[str])
     return model.model_copy(update={"files": model.files | files, "texts": model.texts | texts})
 
 
-def _check_hosts(ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile]) -> Iterator[str]:
+def _check_hosts(ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile], causes: Sequence[str]) -> Iterator[str]:
     def find_missing(host: Host) -> dict[str, PodFile]:
         own = {NodeValues(host.name, host.address).fill(path): file for path, file in files.items()}
         found = host_script.read(ssh, host, "pod_files.missing", {"paths": list(own)}, _Missing, failed=_UNREADABLE)
@@ -258,8 +264,8 @@ def _check_hosts(ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile]) 
             yield f"{missing.message}; it needs {describe(files)}"
         elif required := {path: file for path, file in missing.items() if file.required}:
             raise PreflightError(
-                f"pods on {name} would have no network: it lacks {describe(required)}",
-                hint=f"scaler cannot copy these files, since each node has its own or no Ready node has them: put them "
+                "\n".join([f"pods on {name} would have no network: it lacks {describe(required)}", *causes]),
+                hint="each node has its own of these files, or no Ready node could provide them: put them "
                 f"on {name}, or list them under 'ignored' in the worker model's {stored.INDEX}; nothing was changed",
             )
         elif missing:

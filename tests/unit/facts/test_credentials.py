@@ -203,6 +203,7 @@ def test_a_serving_key_outside_kubernetes_directories_may_be_the_hosts(disk: Dis
 def test_the_key_of_the_cni_plugin_is_the_nodes_own(disk: Disk, ca: Pair) -> None:
     paths = ("/etc/calico/ssl/calico-key.pem", "/etc/kubeasz/calico-key.pem", "/etc/calico/ssl/other-key.pem")
     own, installers, _ = (disk.write(path, ca.key) for path in paths)
+    disk.write(copy := "/etc/cni/net.d/calico-tls/etcd-key", ca.key)
     disk.write("/etc/cni/net.d/10-calico.conflist", f'{{"etcd_key_file": "{own}", "other": "{installers}"}}')
     deleted, others, _ = disk.inspect(ClusterIdentity(ca.certificate.decode(), SERVER))
-    assert (deleted, {*others}) == ({paths[0]}, {*paths[1:]})
+    assert (deleted, {*others}) == ({paths[0], copy}, {*paths[1:]})

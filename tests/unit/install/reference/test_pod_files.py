@@ -202,3 +202,12 @@ def test_a_shared_certificate_that_was_renewed_on_each_host_is_still_copied(site
     renewed = alike.issue(SHARED[CERTIFICATE], new_ca("ca", NOW), str, NOW, SHARED[KEY])
     site.write({CERTIFICATE: renewed.certificate.decode()}, "n2")
     assert (site.adopt(), site.copies()) == ((), SHARED)
+
+
+def test_a_node_that_cannot_be_read_blocks_only_a_join_that_is_known_to_need_its_files(site: Site) -> None:
+    site.ssh.programs.insert(0, lambda on, *_: SshResult(1, "", "broken disk") if on.name == "m1" else None)
+    assert naming("m1", "broken disk") in site.plan("").warnings
+    site.adopt()
+    with pytest.raises(PreflightError) as refusal:
+        site.plan("")
+    assert refusal.value.message.splitlines() == [naming(KEY), naming("m1", "broken disk")]
