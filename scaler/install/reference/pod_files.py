@@ -122,7 +122,7 @@ class PodNeeds(NamedTuple):
 
 def inspect(ssh: Ssh, kube: Kube, host: Host, node: Node, model: WorkerModel, known: Collection[str] = ()) -> PodNeeds:
     """Read what the pods on ``node`` need, apart from the files of ``model`` and the ``known`` ones."""
-    values = NodeValues(node.name, node.internal_ip, pod_cidr=node.spec.pod_cidr)
+    values = NodeValues(node.name, node.internal_ip, pod_cidr=node.spec.pod_cidr or "")
     every, known = list(_mounts(kube, node)), [*known, *system.copied_paths(model, host), *model.packages]
     networks = NETWORKS.findall(uncommented("\n".join(model.texts.values()))) or ["/etc/cni/net.d"]
     state = [*networks, model.kubelet.root_dir]
