@@ -142,8 +142,9 @@ class Hosts(FakeSsh):
             case ["ip", "route", *_]:
                 return SshResult(0, "172.17.0.0/16 dev docker0\n" * self.guide.docker, "")
             case ["ip", *options] if "-json" not in options:
-                own = [host.address, *[VIP] * (name == "m1")]
-                return SshResult(0, "".join(f"2: eth0    inet {each}/24 scope global eth0\n" for each in own), "")
+                own = [*self.guide.addresses(name), *[VIP] * (name == "m1")]
+                own = [f"inet6 {each}/64" if ":" in each else f"inet {each}/24" for each in own]
+                return SshResult(0, "".join(f"2: eth0    {each} scope global eth0\n" for each in own), "")
             case [_, "-", "probe.read"]:
                 self.machines[name].facts = self._new_host(host, request_of(stdin))
         return None
