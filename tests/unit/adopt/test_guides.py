@@ -161,7 +161,7 @@ def test_add_node_is_planned_or_adopt_names_the_obstacle(start: Any, tmp_path: P
         assert found["commands"]["add-node"]["obstacles"][0]["message"] in refusal
     if row.joins:
         by_hand = {"node_pod_cidr": guide.pod_cidrs("n3")[0]} if row.add_node else {}
-        model = plan_add_node(tmp_path, **by_hand)["plan"]["from_model"]["model"]
+        model = plan_add_node(tmp_path, 0, **by_hand)["plan"]["from_model"]["model"]
         assert model["files"].keys() >= {*guide.files, *[CNI_KEY] * bool(guide.cni_key)}
 
 
