@@ -6,7 +6,7 @@ import shutil
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import CONTROL_PLANE, Blocker
+from scaler.adopt.commands import CONTROL_PLANE, CommandObstacle
 from scaler.app import networks
 from scaler.app.control_plane import endpoint, parity
 from scaler.drivers import lb
@@ -53,7 +53,7 @@ def with_obstacles(session: Session, commands: Sequence[Command], workers: Worke
     for key, check in checks.items():
         if isinstance(error := results[key], ScalerError):
             hint = error.hint.removesuffix("nothing was changed").rstrip("; ")
-            obstacle = Blocker(message=error.message, next=hint or "scaler status")
+            obstacle = CommandObstacle(message=error.message, next=hint or "scaler status")
             for name in check.commands:
                 found[name] = found[name].with_obstacle(obstacle, refuses=isinstance(error, _RefusalError))
     return tuple(found.values())

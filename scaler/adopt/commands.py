@@ -23,7 +23,7 @@ CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "repl
 USE_INSTALLER = "change masters and etcd members with the cluster's own installer"
 
 
-class Blocker(Value):
+class CommandObstacle(Value):
     """Why a command would fail, and the operator's next step."""
 
     message: str
@@ -40,27 +40,27 @@ class Command(Value):
     name: str
     works: bool = True
     note: str = ""
-    obstacles: tuple[Blocker, ...] = ()
+    obstacles: tuple[CommandObstacle, ...] = ()
 
     @property
     def why(self) -> str:
         """The obstacles as text, or else the note."""
         return "; ".join(map(str, self.obstacles)) or self.note
 
-    def with_obstacle(self, obstacle: Blocker, *, refuses: bool) -> Command:
+    def with_obstacle(self, obstacle: CommandObstacle, *, refuses: bool) -> Command:
         """Return the command with one more obstacle."""
         return self.model_copy(update={"works": self.works and not refuses, "obstacles": (*self.obstacles, obstacle)})
 
 
 def judge(
-    snapshot: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: Blocker | None = None
+    snapshot: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: CommandObstacle | None = None
 ) -> tuple[Command, ...]:
     """Return the commands with the obstacles that only ``adopt`` finds, for ``refused_commands``.
 
     With ``etcd``, its members can be queried. ``front`` is why the load balancers cannot be changed.
     """
     unknown = "" if etcd else "etcd's certificates were not found, so its state is unknown"
-    no_tls = [Blocker(message=unknown, next="run etcd with TLS, and set etcd_client")] if unknown else []
+    no_tls = [CommandObstacle(message=unknown, next="run etcd with TLS, and set etcd_client")] if unknown else []
     join = [*_join_obstacles(snapshot), *(_api_obstacles(snapshot, model) if model else _template_obstacles(snapshot))]
     like = (
         f"are like {model.reference}"
@@ -80,24 +80,26 @@ def judge(
     )
 
 
-def _command(name: str, obstacles: list[Blocker], note: str = "") -> Command:
+def _command(name: str, obstacles: list[CommandObstacle], note: str = "") -> Command:
     return Command(name=name, works=not obstacles, note=note, obstacles=tuple(obstacles))
 
 
-def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[Blocker]) -> Iterator[Blocker]:
+def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[CommandObstacle]) -> Iterator[CommandObstacle]:
     installer, first = recognise(snapshot), snapshot.masters[0]
     if installer and installer.control_plane:
-        yield Blocker(message=installer.control_plane)
+        yield CommandObstacle(message=installer.control_plane)
     elif any("kube-apiserver" in master.facts.contained for master in snapshot.masters):
-        yield Blocker(message="the control plane runs in containers, not as systemd services", next=USE_INSTALLER)
+        yield CommandObstacle(
+            message="the control plane runs in containers, not as systemd services", next=USE_INSTALLER
+        )
     else:
         if (port := api_server_port(first)) != API_PORT:
             message = f"the API server on {first.name} listens on port {port}, not {API_PORT}"
-            yield Blocker(message=message, next=USE_INSTALLER)
+            yield CommandObstacle(message=message, next=USE_INSTALLER)
         yield from (*_join_obstacles(snapshot), *others)
 
 
-def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[Blocker]:
+def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[CommandObstacle]:
     """Yield an obstacle if each node provides the API's address itself, and a node with the ``model`` would not."""
     host = next(each for each in snapshot.workers if each.name == model.reference)
     if not (server := node_local_server(snapshot, host)):
@@ -107,13 +109,13 @@ def _api_obstacles(snapshot: ClusterReading, model: WorkerModel) -> Iterator[Blo
     # A static pod may have the port only in its image.
     pattern = rf"\b{port}\b|kind\W+Pod\b" if is_loopback(address) else rf"\b{re.escape(address)}\b"
     if not by_unit and not any(re.search(pattern, text) for text in model.texts.values()):
-        yield Blocker(
+        yield CommandObstacle(
             message=f"{host.name} provides the API at {address}:{port} itself, but the worker model does not",
             next="add the unit or the static pod that does it to the worker model",
         )
 
 
-def _template_obstacles(snapshot: ClusterReading) -> Iterator[Blocker]:
+def _template_obstacles(snapshot: ClusterReading) -> Iterator[CommandObstacle]:
     """Yield why a new node with scaler's own files would not be Ready."""
     if snapshot.api.kubeadm:
         return
@@ -123,21 +125,23 @@ def _template_obstacles(snapshot: ClusterReading) -> Iterator[Blocker]:
         tokens = server.flag("enable-bootstrap-token-auth") if server else None
         if server and (tokens is None or tokens.value.lower() == "false"):
             message = f"the API server on {master.name} accepts no bootstrap tokens (--enable-bootstrap-token-auth)"
-            yield Blocker(message=message, next=f"set that flag on each master, or {remedy}")
+            yield CommandObstacle(message=message, next=f"set that flag on each master, or {remedy}")
             break
     if not snapshot.api.daemonsets:
-        yield Blocker(message="the cluster has no DaemonSet that sets up the pod network on a new node", next=remedy)
+        yield CommandObstacle(
+            message="the cluster has no DaemonSet that sets up the pod network on a new node", next=remedy
+        )
 
 
-def _join_obstacles(snapshot: ClusterReading) -> list[Blocker]:
+def _join_obstacles(snapshot: ClusterReading) -> list[CommandObstacle]:
     """Return why no new node can join, for the first master that has an obstacle."""
     found = (list(_master_obstacles(master)) for master in snapshot.masters if not snapshot.api.kubeadm)
     return next(filter(None, found), [])
 
 
-def _master_obstacles(master: HostReading) -> Iterator[Blocker]:
+def _master_obstacles(master: HostReading) -> Iterator[CommandObstacle]:
     if name := server_name(master):
-        yield Blocker(
+        yield CommandObstacle(
             message=f"the certificate of the API server on {master.name} is for {name}, not for its address",
             next=f"issue that certificate again with {master.address}, and restart kube-apiserver",
         )
@@ -148,10 +152,10 @@ def _master_obstacles(master: HostReading) -> Iterator[Blocker]:
         "restart kube-controller-manager"
     )
     if manager and signer is None:
-        yield Blocker(message=f"kube-controller-manager on {master.name} signs no certificates", next=remedy)
+        yield CommandObstacle(message=f"kube-controller-manager on {master.name} signs no certificates", next=remedy)
     if signer and not _is_ca(master.facts.certificates.get(signer.value, ())):
         message = f"{signer.value} on {master.name}, which signs certificates, is not a CA's certificate"
-        yield Blocker(message=message, next=remedy)
+        yield CommandObstacle(message=message, next=remedy)
 
 
 def _is_ca(pems: tuple[str, ...]) -> bool:

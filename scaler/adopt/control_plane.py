@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.adopt.commands import USE_INSTALLER, Blocker
+from scaler.adopt.commands import USE_INSTALLER, CommandObstacle
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
 from scaler.adopt.variables import api_server_port, node_local_server
@@ -37,7 +37,7 @@ class FoundBalancers(NamedTuple):
 
     variables: tuple[Variable, ...]
     hosts: dict[str, str]
-    refusal: Blocker | None = None
+    refusal: CommandObstacle | None = None
 
 
 def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, named: Sequence[Host]) -> FoundBalancers:
@@ -75,7 +75,7 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, nam
     if local:
         variables.append(Variable(name="local_api_port", value=local[0][1], source="the kubelets' kubeconfig"))
         if without:
-            refusal = Blocker(
+            refusal = CommandObstacle(
                 message=f"the nodes use local load balancers at {join_host_port(*local[0])}, but no HAProxy or nginx "
                 f"with the masters runs as a service on {host_list(without)}",
                 next=f"{USE_INSTALLER}, or {_EXTERNAL}",
@@ -86,7 +86,7 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, nam
         if holder := next((name for name in balancers if address in interfaces(ssh, hosts[name])), ""):
             variables.append(Variable(name="vip", value=address, source=f"a second address of {holder}"))
         elif not named:
-            refusal = Blocker(
+            refusal = CommandObstacle(
                 message=f"the load balancers at {endpoint} are unknown",
                 next=f"adopt the cluster again with --loadbalancer ADDRESS for each HAProxy or nginx, or {_EXTERNAL}",
             )
