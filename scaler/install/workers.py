@@ -19,7 +19,7 @@ from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
-from scaler.gateways.ssh.addresses import accept_ra_sysctls, ipv6_addresses, node_ip6
+from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
@@ -399,8 +399,8 @@ class TemplateNodes(NodeInstaller):
         return retry(context.clock, restart, when=lambda e: isinstance(e, StepError), seconds=Exact(seconds))
 
     def addresses(self, context: JoinContext, host: Host) -> frozenset[str]:
-        """Return the host's address, and its IPv6 addresses in a dual-stack cluster."""
-        others = ipv6_addresses(context.ssh, host) if context.cluster.settings.dual_stack else []
+        """Return the host's address, and its IPv6 address in a dual-stack cluster."""
+        others = [read_ipv6(context, host)] if context.cluster.settings.dual_stack else []
         return frozenset({host.address, *others})
 
     def master_marks(self, settings: Settings) -> Marks:
@@ -416,8 +416,15 @@ def _ipv6_variables(context: JoinContext, host: Host) -> dict[str, Any]:
     """Return the variables of the roles that only a dual-stack node has."""
     if not context.cluster.settings.dual_stack:
         return {}
-    near = first_ipv6(node.internal_ip6 for node in nodes(context.kube, [master.name for master in context.masters]))
-    return {"node_ip6": node_ip6(context.ssh, host, near), "host_accept_ra": accept_ra_sysctls(context.ssh, host)}
+    return {"node_ip6": read_ipv6(context, host), "host_accept_ra": accept_ra_sysctls(context.ssh, host)}
+
+
+def read_ipv6(context: JoinContext, host: Host, reference: str = "") -> str:
+    """Return the IPv6 address of ``host``, near that of the node ``reference`` or of a master; it is read only once."""
+    if host.name not in context.addresses6:
+        found = nodes(context.kube, [reference] if reference else [master.name for master in context.masters])
+        context.addresses6[host.name] = node_ip6(context.ssh, host, first_ipv6(node.internal_ip6 for node in found))
+    return context.addresses6[host.name]
 
 
 def roles_of(playbook: str) -> list[str]:

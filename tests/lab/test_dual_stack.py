@@ -50,7 +50,7 @@ def test_nodes_join_only_if_both_families_work_and_leave_no_routes(dual: Cluster
     n1.exec(["ip", "address", "add", "fd00::5/128", "dev", "host0", "nodad"])
     n1.exec(["ip", "route", "add", "fd00:214::/64", "dev", "host0", "proto", "ra"])
     code, envelope = dual.add("n1")
-    assert code == 0, json.dumps(envelope)
+    assert code == 0, envelope["error"]["message"]
     assert {"type": "InternalIP", "address": own["n1"]} in dual.nodes()["n1"]["status"]["addresses"]
     assert n1.exec(SYSCTLS).out.split() == ["1", "2"]
 
@@ -58,17 +58,17 @@ def test_nodes_join_only_if_both_families_work_and_leave_no_routes(dual: Cluster
     n2.exec(["ip6tables", "-I", *drop])
     code, envelope = dual.add("n2")
     assert (code != 0, sorted(dual.nodes())) == (True, ["m1", "n1"]), envelope
-    assert "dual-stack-reach" in json.dumps(envelope), json.dumps(envelope)
+    assert "dual-stack-reach" in envelope["error"]["message"]
     n2.exec(["ip6tables", "-D", *drop])
 
     code, envelope = dual.add("n2")
-    assert code == 0, json.dumps(envelope)
+    assert code == 0, envelope["error"]["message"]
     cidrs = {name: node["spec"]["podCIDRs"][1] for name, node in dual.nodes().items()}
     assert gateways(dual, "n2") == {cidrs[name]: own[name] for name in ("m1", "n1")}
     verified = dual.scaler("verify", "--cluster", dual.where.name)
     assert verified.status == 0, verified.out
 
     code, envelope = dual.change("remove-node", "n1")
-    assert code == 0, json.dumps(envelope)
+    assert code == 0, envelope["error"]["message"]
     assert (gateways(dual, "n1"), n1.exec(SYSCTLS).out.split()) == ({}, ["0", "1"])
     wait_until(lambda: gateways(dual, "n2") == {cidrs["m1"]: own["m1"]}, "the route to n1 is removed", timeout=30)

@@ -14,7 +14,6 @@ from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.kube import nodes as kube_nodes
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
@@ -28,6 +27,7 @@ from scaler.install.workers import (
     TemplateWorkers,
     WorkerInstaller,
     has_cached,
+    read_ipv6,
     route_warnings,
     sign_requests,
     signing_request,
@@ -285,11 +285,9 @@ class ModelNodes(NodeInstaller):
         )
 
     def _values(self, context: JoinContext, host: Host) -> NodeValues:
-        second = context.addresses6.get(host.name) or self._addresses6.get(host.name, "")
+        second = self._addresses6.get(host.name, "")
         if host.name in self._addresses6 and not second:
-            found = kube_nodes(context.kube, [self._source.compared or self._model.reference])
-            second = node_ip6(context.ssh, host, first_ipv6(node.internal_ip6 for node in found))
-            context.addresses6[host.name] = second
+            second = read_ipv6(context, host, self._source.compared)
         cidrs = split_pair(context.pod_cidrs.get(host.name, ""))
         return NodeValues(host.name, host.address, second, *cidrs)
 
