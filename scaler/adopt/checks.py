@@ -161,11 +161,12 @@ def _check_external_etcd(session: Session) -> None:
 def _check_reference(session: Session, group: Group) -> None:
     cluster, directory = session.cluster, session.cluster.settings.pki_dir
     wanted = [(master.ETCD,)] * (group == "etcd" or cluster.own_etcd) + [master.CONTROL_PLANE] * (group == "masters")
-    results = [catch_error(partial(master.read, session.ssh, getattr(cluster, group)[0], each)) for each in wanted]
+    read = partial(master.read, session.ssh, getattr(cluster, group)[0], secrets=False)
+    results = [catch_error(partial(read, each)) for each in wanted]
     if errors := [each for each in results if isinstance(each, ScalerError)]:
         raise _RefusalError("\n".join(each.message for each in errors), hint=errors[0].hint)
     parts = [each for each in results if isinstance(each, master.Part)]
-    master_credentials.find_ca_keys(parts, directory, map(text.read, directory.glob("*.key")), session.clock.now())
+    master_credentials.must_have_ca_keys(parts, directory, [*map(text.read, directory.glob("*.key"))])
 
 
 def _check_parity(session: Session, group: Group) -> None:

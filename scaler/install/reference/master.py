@@ -123,13 +123,20 @@ class Part:
         return host.name if name == self.setting("name") else name
 
 
-def read(ssh: Ssh, host: Host, components: Sequence[str], files: Mapping[str, frozenset[str]] | None = None) -> Part:
+def read(
+    ssh: Ssh,
+    host: Host,
+    components: Sequence[str],
+    files: Mapping[str, frozenset[str]] | None = None,
+    *,
+    secrets: bool = True,
+) -> Part:
     """Read ``components`` on ``host``, with their secrets; raises PreflightError if scaler cannot reproduce them.
 
     ``files`` are those that each component is known to use.
     """
     shared = frozenset(path for name in components for path in (files or {}).get(name, ()))
-    part = Part(host, find(ssh, host, components, paths=sorted(shared), secrets=True), shared)
+    part = Part(host, find(ssh, host, components, paths=sorted(shared), secrets=secrets), shared)
     if obstacles := "; ".join(_obstacles(part, components)):
         raise PreflightError(
             f"{host.name}: {obstacles}",

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
-from scaler.pki import alike
+from scaler.pki import alike, bundles
 from scaler.pki.certificates import Pair, check_ca
 
 if TYPE_CHECKING:
@@ -58,20 +58,33 @@ def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now:
     pairs = {
         path: Pair(ca.certificate.encode(), alike.key_of(ca.certificate, texts).encode()) for path, ca in cas.items()
     }
-    missing = {
-        f"{pki_dir / ca.name}.key is missing: the key of the CA {ca.path} on {ca.host.name}"
-        for path, ca in cas.items()
-        if not pairs[path].key
-    }
+    _refuse_missing((ca for path, ca in cas.items() if not pairs[path].key), pki_dir)
+    for path, ca in cas.items():
+        check_ca(f"{ca.path} on {ca.host.name}", pairs[path], now)
+    return pairs
+
+
+def must_have_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Sequence[str]) -> None:
+    """Raise the error of ``find_ca_keys`` for ``parts`` without their secrets; the signer's key is on the master."""
+    manager = "kube-controller-manager"
+    signers = [
+        certificate
+        for part in parts
+        if manager in part.found.commands
+        for certificate in bundles.certificates(part.found.text(part.setting("cluster-signing-cert-file", manager)))
+    ]
+    others = (ca for ca in issuers(parts).values() if set(signers).isdisjoint(bundles.certificates(ca.certificate)))
+    _refuse_missing((ca for ca in others if not alike.key_of(ca.certificate, keys)), pki_dir)
+
+
+def _refuse_missing(cas: Iterable[Ca], pki_dir: Path) -> None:
+    missing = {f"{pki_dir / ca.name}.key is missing: the key of the CA {ca.path} on {ca.host.name}" for ca in cas}
     if missing:
         raise InputError(
             "\n".join(sorted(missing)),
             hint="fetch what is on the hosts: scaler adopt --refresh --with-keys; copy others from the machine that "
             "created the cluster, with mode 0600; nothing was changed",
         )
-    for path, ca in cas.items():
-        check_ca(f"{ca.path} on {ca.host.name}", pairs[path], now)
-    return pairs
 
 
 def issue(
