@@ -45,6 +45,13 @@ def test_adopt_finds_the_network(cluster: Foreign) -> None:
     assert cluster.does("status")["problems"] == []
 
 
+def test_adopt_promises_masters_only_with_the_keys_of_all_cas(cluster: Foreign) -> None:
+    commands = cluster.adopt("again")[1]["data"]["commands"]
+    assert commands["add-node"]["obstacles"] == []
+    obstacles = ["etcd-ca.key is missing" in each["message"] for each in commands["add-master"]["obstacles"]]
+    assert obstacles == ([] if cluster.layout is LabLayout.kubeasz else [True]), commands["add-master"]
+
+
 def test_a_worker_joins(cluster: Foreign) -> None:
     assert cluster.does("add-node", "n2", "--yes")["added"] == ["n2"]
     old, new = json.loads(cluster.kubectl("get", "nodes", "n1", "n2", "-o", "json"))["items"]

@@ -73,7 +73,9 @@ OF_THE_HOST = re.compile(
 WRITTEN = re.compile(r"^/var/log/|\.(log|pid|lock|sock)$")
 SECRET = re.compile(
     r"PRIVATE KEY|client-key-data|://[^/\s:@]+:[^/\s@]+@"
-    r"|(?i:pass(?:word|wd)?|token|secret|(?:access|api|secret|encryption)[-_]?key|\bauth|authorization)"
+    # etcd's initial-cluster-token only names the cluster.
+    r"|(?i:pass(?:word|wd)?|(?<!initial.cluster.)token|secret|(?:access|api|secret|encryption)[-_]?key"
+    r"|\bauth|authorization)"
     r"[\"']?[ \t]*[:=][ \t\[\"']*"
     r"(?!true\b|false\b)[^\s\"'{\[\]]|\bstats auth\s|\b(?:insecure-)?password[ \t]+[^\s=:]+[ \t]*$",
     re.MULTILINE,

@@ -131,7 +131,7 @@ def read(
     *,
     secrets: bool = True,
 ) -> Part:
-    """Read ``components`` on ``host``, with their secrets; raises PreflightError if scaler cannot reproduce them.
+    """Read ``components`` on ``host``, with ``secrets``; raises PreflightError if scaler cannot reproduce them.
 
     ``files`` are those that each component is known to use.
     """

@@ -96,6 +96,7 @@ files:
       initial-advertise-peer-urls: 'https://{{ host.address }}:2380'
       advertise-client-urls: 'https://{{ host.address }}:2379'
       initial-cluster: '{{ initial_cluster }}'
+      initial-cluster-token: 'etcd-lab'
       initial-cluster-state: 'new'
       strict-reconfig-check: false
       {% for side in ('client', 'peer') %}
