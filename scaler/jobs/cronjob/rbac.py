@@ -154,8 +154,7 @@ def _removed_nodes(verbs: str) -> Iterator[Grant]:
 
 def _join(cluster: Cluster) -> Iterator[Grant]:
     yield Grant("create", "nodes")
-    if cluster.settings.pools:
-        yield Grant("list", "daemonsets", "apps")
+    yield Grant("list", "daemonsets", "apps")
     yield Grant("create watch", "certificatesigningrequests", _CERTIFICATES)
     yield Grant("update", "certificatesigningrequests/approval", _CERTIFICATES)
     yield Grant("approve", "signers", _CERTIFICATES, names=(CLIENT_SIGNER, SERVING_SIGNER, API_CLIENT_SIGNER))
