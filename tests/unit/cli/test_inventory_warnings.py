@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from typer.testing import CliRunner
 
+from scaler.app import init
+from scaler.app.session import read_cluster
 from scaler.cli.main import app
+from scaler.errors import InputError
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -61,6 +65,13 @@ def run(verb: str, place: Path, exit_code: int = 0) -> Any:
 def test_a_network_that_cannot_work_is_named(tmp_path: Path, variables: Any, words: tuple[object, ...]) -> None:
     write(tmp_path, {}, **variables)
     assert run("check", tmp_path)["data"]["warnings"] == [naming(*words)]
+
+
+def test_init_refuses_an_ipv6_only_cluster_before_it_uses_a_client(tmp_path: Path) -> None:
+    write(tmp_path, {}, 0, **IPV6)
+    session: Any = SimpleNamespace(cluster=read_cluster(str(tmp_path)))
+    with pytest.raises(InputError, match="IPv6-only"):
+        init.prepare(session, progress=print)
 
 
 def test_a_node_of_the_other_address_family_is_named(tmp_path: Path) -> None:
