@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import re
 import secrets
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError, PreflightError, ScalerError
+from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import sha256, write_atomically
 from scaler.gateways.local.places import cache_dir
@@ -32,6 +34,8 @@ _EXPORT = """
 own=$("$1" images export --help | grep -ow -m 1 -e --local)
 { "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
 """
+# The imageID of a pulled image has its repository.
+_NOT_PULLED = re.compile(r"(docker://)?sha256:|(.*/)?import-[\d-]+@")
 _SAVE = '{ "$1" save -- "$2" && echo exported >&2; } | base64'
 
 
@@ -125,15 +129,41 @@ def import_command(client: str) -> list[str]:
     return [client, "--namespace", "k8s.io", "images", "import"]
 
 
+def imported_images(kube: Kube, node: str) -> list[str]:
+    """Return the images of DaemonSets in the host's network that ``node`` got from archives, not from a registry."""
+    try:
+        pods = kube.get(resources.PODS, fields=f"spec.nodeName={node}")
+    except ForbiddenError:
+        return []
+    return [
+        container["image"]
+        for pod in pods
+        if pod["spec"].get("hostNetwork")
+        and any(owner["kind"] == "DaemonSet" for owner in pod["metadata"].get("ownerReferences", ()))
+        for kind in ("initContainer", "container")
+        for container in pod["spec"].get(f"{kind}s", ())
+        for each in pod.get("status", {}).get(f"{kind}Statuses", ())
+        if each["name"] == container["name"] and _NOT_PULLED.match(each.get("imageID", ""))
+    ]
+
+
 def fetch_image(ssh: Ssh, host: Host, client: str, image: str) -> str:
     """Export ``image`` with the ``client`` ctr or docker; return the archive's SHA-256, empty if it is not there."""
     if client.endswith("docker") and "@" in image:
         # docker load does not restore the digest by which a pod would name the image.
         return ""
-    result = ssh.run(host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, image])
+    result = ssh.run(host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _full(image)])
     if "exported" not in result.err.splitlines():
         return ""
     archive = base64.b64decode(result.out)
     digest = hashlib.sha256(archive).hexdigest()
     write_atomically(directory() / digest, archive)
     return digest
+
+
+def _full(image: str) -> str:
+    """Return the name with registry and tag, which ctr needs."""
+    first, slash, _ = image.partition("/")
+    if not (slash and re.search(r"[.:]|^localhost$", first)):
+        image = f"docker.io/{'' if slash else 'library/'}{image}"
+    return image if ":" in image.rpartition("/")[2] else f"{image}:latest"

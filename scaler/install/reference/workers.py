@@ -339,8 +339,13 @@ def copy_from_node(
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
-    wanted = (settings.pause_image, settings.verify_image) if client else ()
-    images = {image: binaries.fetch_image(session.ssh, host, client, image) for image in wanted for host in hosts}
+    images = {}
+    for host in hosts if client else ():
+        imported = binaries.imported_images(session.kube, host.name)
+        for image in dict.fromkeys((settings.pause_image, settings.verify_image, *imported)):
+            if image in imported:
+                progress(f"copying the image {image} from {host.name}")
+            images[image] = binaries.fetch_image(session.ssh, host, client, image)
     binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
         model=model.with_nodes(running.found.node_names if running else ()),

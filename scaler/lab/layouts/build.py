@@ -176,7 +176,9 @@ def _each(hosts: Sequence[LabMachine], work: Callable[[LabMachine], None]) -> No
 def _images(lab: Lab, build: Build, store: Path, programs: Mapping[str, Path]) -> list[Path]:
     """Fill the registry. Return the archives that nodes import instead, as on sites where nothing can pull them."""
     shared, cache = lab.root / "shared", store.parent / "build"
-    imported = inventory.images(store, {})
+    # The guides with Docker ship the network's images as archives.
+    offline = build.choices.network.component if build.choices.runtime is LabRuntime.docker else ""
+    imported = inventory.images(store, {offline: build.versions[offline]} if offline else {})
     for name in set(inventory.images(store, build.versions)) - set(imported):
         registry.push(shared / "registry", store / name)
     for image in build.layout.images:

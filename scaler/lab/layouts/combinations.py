@@ -35,6 +35,10 @@ def check(
         raise InputError(f"--network {choices.network} cannot be used with --layout", hint="use --network calico-bgp")
     if choices.runtime is LabRuntime.docker and reached(kubernetes, "1.24"):
         raise InputError(f"the kubelet of Kubernetes {kubernetes} has no dockershim", hint="add --kubernetes 1.23")
+    if layout and choices.runtime is LabRuntime.containerd and not reached(kubernetes, "1.24"):
+        raise InputError(
+            f"a layout with Kubernetes {kubernetes} needs Docker", hint="use --layout opt-kubernetes --runtime docker"
+        )
     if choices.proxy_mode is LabProxyMode.nftables and not reached(kubernetes, "1.31"):
         raise InputError(f"kube-proxy {kubernetes} has no mode nftables", hint="use --kubernetes 1.31 or newer")
     roles = {WORKER} if layout and "masters" not in read(layout).nodes else {MASTER, WORKER}
