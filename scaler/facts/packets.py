@@ -8,7 +8,7 @@ _UNREACHABLE = (
     "/proc/net/snmp"
 )
 # How many packets the sender has fragmented itself: FragOKs.
-_FRAGMENTED = "awk '/^Ip: [0-9]/ {print $18} /^Ip6FragOKs/ {print $2}' /proc/net/snmp*"
+_FRAGMENTED = "awk '/^Ip: [0-9]/ {print $18} /^Ip6FragOKs/ {print $2}' /proc/net/snmp /proc/net/snmp6 2>/dev/null"
 
 
 def full_sized(address: str, what: str) -> str:

@@ -21,7 +21,7 @@ LOSSY = """
     ip route replace local 127.0.0.1 dev lo table local mtu "$1"
     nft 'add table ip t; add chain ip t c { type filter hook prerouting priority 0; }'
     nft 'add rule ip t c ip length > 1000 drop'
-    exec sh -c "$2"
+    exec sh -fc "$2"
 """
 
 
