@@ -79,8 +79,8 @@ def up(
     network: Annotated[
         LabNetwork,
         typer.Option(
-            help="The cluster's network. Calico and flannel are built from their Go modules the first time, in some 10 "
-            "minutes; calico-policy enforces policies over scaler's own network."
+            help="The cluster's network. Calico, flannel and Cilium are built from their Go modules the first time, in "
+            "10 minutes or more; calico-policy enforces policies over scaler's own network."
         ),
     ] = LabNetwork.routed,
     subnets: Annotated[

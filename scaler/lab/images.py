@@ -147,12 +147,12 @@ def write_coredns(path: Path, *, program: Path, architecture: str) -> None:
     path.write_bytes(docker_archive(COREDNS_TAG, layer, ["/coredns"], architecture, entrypoint=True))
 
 
-def tools(cache: Path) -> list[TarEntry]:
-    """Return the files of a small Debian with the programs that network daemons call."""
+def tools(cache: Path, *packages: str) -> list[TarEntry]:
+    """Return the files of a small Debian with the programs that network daemons call, and with ``packages``."""
     with TemporaryDirectory(dir=cache) as temporary:
         root = Path(temporary) / "rootfs"
         hooks = ("--variant=extract", "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr")
-        bootstrap(root, RELEASE, _TOOLS, *hooks)
+        bootstrap(root, RELEASE, (*_TOOLS, *packages), *hooks)
         found = tree(root)
     return [*(each for each in found if each.name not in _LINKS), *(TarEntry(n, target=t) for n, t in _LINKS.items())]
 

@@ -127,7 +127,7 @@ def _separate_machines(directory: Path, hosts: Sequence[LabMachine], versions: M
 
 def images(store: Path, versions: Mapping[str, str]) -> list[str]:
     """Return the image archives that the lab's hosts import, as paths in the store."""
-    leaves = [f"{name}/v{versions[name]}" for name in ("coredns", "calico", "flannel") if name in versions]
+    leaves = [f"{name}/v{versions[name]}" for name in ("coredns", "calico", "cilium", "flannel") if name in versions]
     patterns = [f"{leaf}/*/*.tar" for leaf in (f"images/{IMAGES_VERSION}", *leaves)]
     return sorted(str(path.relative_to(store)) for pattern in patterns for path in store.glob(pattern))
 

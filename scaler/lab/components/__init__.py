@@ -132,6 +132,17 @@ def _flannel(_: str) -> tuple[Module, ...]:
     )
 
 
+def _cilium(_: str) -> tuple[Module, ...]:
+    path = "github.com/cilium/cilium"
+    helpers = ("cilium-dbg", "cilium-health/responder", "tools/mount", "tools/sysctlfix")
+    programs = {each.rpartition("/")[2]: each for each in ("daemon", "operator", "plugins/cilium-cni", *helpers)}
+    return (
+        Module(path, programs, {f"{path}/pkg/version.ciliumVersion": "VERSION"}, "ipam_provider_operator"),
+        # Cilium has a Helm chart in place of a manifest.
+        Module("helm.sh/helm/v4", {"helm": "cmd/helm"}, version="4.3.2"),
+    )
+
+
 COMPONENTS = (
     LabComponent("runc", lambda _: ("runc",), _runc),
     LabComponent("cni-plugins", lambda _: tuple(name for names in CNI.values() for name in names), _cni),
@@ -154,4 +165,5 @@ COMPONENTS = (
         _calico,
     ),
     LabComponent("flannel", lambda _: ("flannel.tar", "flannel.yaml"), _flannel),
+    LabComponent("cilium", lambda _: ("cilium.tar", "cilium.yaml"), _cilium),
 )

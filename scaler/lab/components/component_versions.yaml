@@ -8,6 +8,7 @@ newest:
   cni-plugins: [1.9.1]
   coredns: [1.14.7, 1.10.1]
   calico: [3.31.0]
+  cilium: [1.20.5]
   flannel: [0.28.11]
 
 # What runs beside a minor of Kubernetes and those after it. `distribution`: the packages in the hosts' image, which has

@@ -16,7 +16,7 @@ from scaler.lab import images
 from scaler.lab.apt import RELEASE, private_apt
 from scaler.lab.components import COMPONENTS, LabComponent, conda, debian, go_modules
 from scaler.lab.leaf import is_complete, publish
-from scaler.lab.networks import calico, flannel
+from scaler.lab.networks import calico, cilium, flannel
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -25,7 +25,7 @@ ARCHITECTURES = ("amd64", "arm64")
 IMAGES = ("busybox.tar", "pause.tar")
 COREDNS = "coredns.tar"
 # Functions that build images from a network's programs.
-_PACKS = {"calico": calico.pack, "flannel": flannel.pack}
+_PACKS = {"calico": calico.pack, "cilium": cilium.pack, "flannel": flannel.pack}
 IMAGES_VERSION = "v2"  # increase it with every change of the images' content
 
 

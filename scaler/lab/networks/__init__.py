@@ -14,6 +14,7 @@ class LabNetwork(StrEnum):
     calico_ipip = "calico-ipip"
     calico_reflectors = "calico-reflectors"
     calico_policy = "calico-policy"
+    cilium = "cilium"
     flannel = "flannel"
     flannel_host_gw = "flannel-host-gw"
 

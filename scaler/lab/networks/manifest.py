@@ -8,7 +8,7 @@ import yaml
 
 from scaler.gateways.kube import manifests
 from scaler.gateways.local.files import write_atomically
-from scaler.lab.networks import LabNetwork, calico, flannel
+from scaler.lab.networks import LabNetwork, calico, cilium, flannel
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.kube import JsonObject
 
-_ADAPT = {"calico": calico.adapt, "flannel": flannel.adapt}
+_ADAPT = {"calico": calico.adapt, "cilium": cilium.adapt, "flannel": flannel.adapt}
 
 
 def read(

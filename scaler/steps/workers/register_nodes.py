@@ -15,6 +15,7 @@ from scaler.install.installer import node_installer
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
+from scaler.plan.recipes import init
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.workers import send_ahead, startup_taint
 from scaler.steps.workers.keep_out import keep_out
@@ -41,6 +42,8 @@ class RegisterNodes:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         lines = ["Create the Node object; it stays cordoned until the smoke tests pass."]
+        if _runs_operator(plan, settings):
+            lines = ["Create the Node object, without a cordon: Cilium's operator must run on the first node."]
         if startup_taint.candidates(plan):
             lines.append("A node of a pool gets a startup taint in place of the cordon, if its network tolerates that.")
         if _needs_cidr(plan, settings):
@@ -62,7 +65,8 @@ class RegisterNodes:
         runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in found} - {""}
         context.kube.delete(resources.NAMESPACES, [verification_namespace(run) for run in sorted(runs)])
         context.kube.annotate(existing, {RUN_ANNOTATION: context.run})
-        context.kube.cordon(node.name for node in found if not node.spec.unschedulable)
+        if not _runs_operator(context.plan, context.cluster.settings):
+            context.kube.cordon(node.name for node in found if not node.spec.unschedulable)
         tainted = startup_taint.choose_nodes(context.kube, context.plan, context.say)
         was_denied = node_access.admit(context.kube, names)
         for host in missing:
@@ -99,6 +103,11 @@ def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) ->
     return [name for name in names if name not in context.pod_cidrs]
 
 
+def _runs_operator(plan: Plan, settings: Settings) -> bool:
+    """Return whether the node gets Ready only with Cilium's operator on it, which does not tolerate a cordon."""
+    return plan.change == init.CHANGE and settings.cni == "cilium"
+
+
 def _needs_cidr(plan: Plan, settings: Settings) -> bool:
     return cni.driver_for(settings.cni).needs_pod_cidr or node_installer(plan).uses_pod_cidr
 
@@ -112,7 +121,7 @@ def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
 
 def _node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
     installer, settings = node_installer(context.plan), context.cluster.settings
-    spec: dict[str, Any] = {"unschedulable": not tainted}
+    spec: dict[str, Any] = {"unschedulable": not (tainted or _runs_operator(context.plan, settings))}
     if cidrs := installer.pod_cidrs.get(host.name):
         spec |= {"podCIDR": cidrs.split(",")[0], "podCIDRs": cidrs.split(",")}
     marks = _marks(context.plan, settings, host)

@@ -195,6 +195,11 @@ def test_ciliums_mode_and_its_kernel_are_read(
     assert (network.needs.kernel, network.replaces_proxy) == (kernel, replaces)
 
 
+def test_ciliums_pools_of_both_families_are_read() -> None:
+    api = ciliums("v1.20.5", cluster_pool_ipv4_cidr="10.244.0.0/16", cluster_pool_ipv6_cidr="fd00::/104")
+    assert cilium.DRIVER.read(clients(api)).cidrs == ("10.244.0.0/16", "fd00::/104")
+
+
 def test_a_cilium_without_a_version_is_warned_of() -> None:
     network = cilium.DRIVER.read(clients(ciliums("latest")))
     assert network.needs.kernel == ""

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
@@ -27,6 +28,17 @@ def test_a_node_is_created_cordoned_and_annotated_with_the_run(fakes: Fakes) -> 
         assert node["spec"]["unschedulable"] is True
         assert node["metadata"]["annotations"] == {RUN_ANNOTATION: RUN}
         assert node["metadata"]["labels"] == {"kubernetes.io/hostname": node["metadata"]["name"]}
+
+
+@pytest.mark.parametrize(("change", "cordoned"), [("init", False), ("add-node", True)])
+def test_only_the_first_node_is_schedulable_for_ciliums_operator(
+    tmp_path: Path, change: str, *, cordoned: bool
+) -> None:
+    fakes = Fakes(tmp_path, hosts("n1"), cni="cilium")
+    context = replace(fakes.context, plan=fakes.context.plan.model_copy(update={"change": change}))
+    for _ in range(2):
+        assert STEP.apply(context, fakes.hosts) == {}
+        assert fakes.kube.of("Node")["n1"]["spec"]["unschedulable"] is cordoned
 
 
 def test_a_node_has_from_the_beginning_what_kubelets_and_the_node_lifecycle_write_into(fakes: Fakes) -> None:
