@@ -33,7 +33,12 @@ def test_only_imported_images_of_daemons_are_copied(
             "hostNetwork": host_network,
             "initContainers": [{"name": "i", "image": "calico/cni:v3"}],
         },
-        status={"initContainerStatuses": [{"name": "i", "imageID": image_id}]},
+        status={
+            "phase": "Running",
+            "podIP": "127.0.0.2",
+            "conditions": [],
+            "initContainerStatuses": [{"name": "i", "imageID": image_id}],
+        },
     )
     assert imported_images(kube, "n1") == ["calico/cni:v3"] * copied
     assert imported_images(kube, "n2") == []
