@@ -63,7 +63,8 @@ def _prepare(build: Build, host: LabMachine) -> None:
     if host.spec.vm:
         _send(host)
         host.exec(["sh", "-ec", _PREPARE])
-    host.exec(["sysctl", "--load=/etc/sysctl.d/95-k8s.conf"])
+    if host in build.of("nodes"):
+        host.exec(["sysctl", "--load=/etc/sysctl.d/95-k8s.conf"])
     for path, hosts in build.layout.private_directories.items():
         if host in build.of(hosts):
             host.exec(["install", "-d", "-m", "0700", path])

@@ -24,6 +24,7 @@ def test_only_imported_images_of_daemons_are_copied(
     image_id: str, owner: str, *, host_network: bool, copied: bool
 ) -> None:
     kube = FakeKube(FakeClock())
+    # The fake keeps the status only of a pod that has ended.
     kube.add(
         "Pod",
         "calico",
@@ -34,9 +35,7 @@ def test_only_imported_images_of_daemons_are_copied(
             "initContainers": [{"name": "i", "image": "calico/cni:v3"}],
         },
         status={
-            "phase": "Running",
-            "podIP": "127.0.0.2",
-            "conditions": [],
+            "phase": "Succeeded",
             "initContainerStatuses": [{"name": "i", "imageID": image_id}],
         },
     )
