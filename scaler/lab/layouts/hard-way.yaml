@@ -142,6 +142,9 @@ files:
       failCgroupV1: false
       {% endif %}
       podCIDR: "{{ host.pod_cidr }}"
+      {% if vm %}
+      resolvConf: "/run/systemd/resolve/resolv.conf"
+      {% endif %}
       tlsCertFile: "/var/lib/kubelet/{{ host.name }}.pem"
       tlsPrivateKeyFile: "/var/lib/kubelet/{{ host.name }}-key.pem"
   /etc/systemd/system/kubelet.service:

@@ -136,6 +136,7 @@ def _values(build: Build, host: LabMachine) -> dict[str, Any]:
         "coredns_image": images.COREDNS_TAG,
         "pause_image": images.PAUSE_TAG,
         "on_cgroup_v1": build.on_cgroup_v1 and not host.spec.vm,
+        "vm": host.spec.vm,
         "bridge": _bridge(own),
         "routes": _routes(own, places),
     }
