@@ -208,7 +208,8 @@ def remove_the_first_master(cluster: Foreign) -> None:
     # A client that scaler does not know; it ends with m1's API server.
     agent = f"import socket\nwhile True: socket.create_connection(('{m1}', 6443)).recv(1)"
     cluster.hosts["n1"].exec(["systemd-run", "--unit=agent", "--collect", "python3", "-c", agent])
-    credentials = "find /etc/kubernetes /etc/calico /root/.kube /var/lib/kubelet/pki -type f 2>/dev/null || true"
+    calico = "/etc/calico /etc/cni/net.d/calico-kubeconfig /etc/cni/net.d/calico-tls/etcd-key"
+    credentials = f"find /etc/kubernetes {calico} /root/.kube /var/lib/kubelet/pki -type f 2>/dev/null || true"
     before = set(cluster.shell("m1", credentials).split())
     removed = cluster.does("remove-master", "m1", "--yes")
     assert [path.read_text() for path in own] == moved
