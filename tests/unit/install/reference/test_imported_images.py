@@ -24,6 +24,7 @@ def test_only_imported_images_of_daemons_are_copied(
     image_id: str, owner: str, *, host_network: bool, copied: bool
 ) -> None:
     kube = FakeKube(FakeClock())
+    # The fake keeps the status only of a pod that has ended.
     kube.add(
         "Pod",
         "calico",
@@ -33,7 +34,10 @@ def test_only_imported_images_of_daemons_are_copied(
             "hostNetwork": host_network,
             "initContainers": [{"name": "i", "image": "calico/cni:v3"}],
         },
-        status={"initContainerStatuses": [{"name": "i", "imageID": image_id}]},
+        status={
+            "phase": "Succeeded",
+            "initContainerStatuses": [{"name": "i", "imageID": image_id}],
+        },
     )
     assert imported_images(kube, "n1") == ["calico/cni:v3"] * copied
     assert imported_images(kube, "n2") == []
