@@ -153,12 +153,13 @@ def _timeout(build: Build) -> int:
 
 
 def _wait_for_pods(build: Build) -> None:
-    """Wait until the nodes are Ready, and all DaemonSets and Deployments are rolled out."""
+    """Wait until the nodes are Ready, DaemonSets are rolled out, and Deployments are available."""
     timeout = f"--timeout={_timeout(build)}s"
     _kubectl(build, "wait", "--for=condition=Ready", "nodes", "--all", timeout)
     columns = "--output=custom-columns=:metadata.namespace,:kind,:metadata.name"
-    for line in _kubectl(build, "get", "daemonsets,deployments", "--all-namespaces", columns).splitlines():
+    for line in _kubectl(build, "get", "daemonsets", "--all-namespaces", columns).splitlines():
         _kubectl(build, "rollout", "status", timeout, "--namespace", *line.split())
+    _kubectl(build, "wait", "--for=condition=Available", "deployments", "--all", "--all-namespaces", timeout)
 
 
 def _traditional(ca: Pair) -> Pair:
