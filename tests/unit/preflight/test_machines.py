@@ -59,7 +59,7 @@ def test_a_worker_model_loads_modules_by_its_lists_and_units(listed: str, refuse
         "/etc/modules-load.d/k8s.conf": listed,
         "/etc/systemd/system/a.service": "ExecStartPre=-/sbin/modprobe overlay",
     }
-    host = subject(**FRESH, model=SimpleNamespace(texts=texts, kubelet_config={}))
+    host = subject(**FRESH, model=SimpleNamespace(texts=texts, files=texts, kubelet_config={}))
     assert len(list(kernel._check_kernel(host))) == refused
 
 
