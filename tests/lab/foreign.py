@@ -56,7 +56,8 @@ class Foreign(NamedTuple):
 
     def scaler(self, *argv: str) -> Completed:
         """Run scaler as its user does."""
-        return run(["nice", SCALER, *argv], check=False, timeout=900, env=self.environment)
+        timeout = 3600 if any(host.spec.vm for host in self.hosts.values()) else 900
+        return run(["nice", SCALER, *argv], check=False, timeout=timeout, env=self.environment)
 
     def json(self, *argv: str) -> tuple[int, dict[str, Any]]:
         """Run scaler; return its exit code and its envelope."""
