@@ -33,5 +33,7 @@
       when: scaler_model.restart_journal | default(false) and _worker_bundle is changed
     - name: Import the reference node's images
       scaler_command:
-        argv: "{{ scaler_model.import_command + [item] }}"
+        argv: "{{ scaler_model.import_command | default(_with_ctr) + [item] }}"
+      vars:
+        _with_ctr: ["{{ scaler_model.ctr | default('ctr') }}", --namespace, k8s.io, images, import]
       loop: "{{ scaler_model.images | default([]) }}"
