@@ -16,13 +16,12 @@ from pydantic import Field
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.scripts.files import NETWORKS, uncommented
-from scaler.gateways.kube import resources
+from scaler.gateways.kube import pods
 from scaler.gateways.ssh import host_script, on_each
 from scaler.install.reference import stored, system
 from scaler.install.reference.build import with_placeholders
 from scaler.install.reference.found import FoundFile
 from scaler.model.base import Value
-from scaler.model.pods import Pod
 from scaler.model.worker_model import ModelFile, NodeValues, PodFile, is_plain_path
 from scaler.pki import bundles
 from scaler.pki.alike import identity
@@ -146,7 +145,7 @@ def inspect(ssh: Ssh, kube: Kube, host: Host, node: Node, model: WorkerModel, kn
 
 
 def _mounts(kube: Kube, node: Node) -> Iterator[_Mount]:
-    for pod in map(Pod.model_validate, kube.get(resources.PODS, fields=f"spec.nodeName={node.name}")):
+    for pod in pods.on_node(kube, node.name):
         containers = (*pod.spec.init_containers, *pod.spec.containers)
         written = {mount.name for each in containers for mount in each.mounts if not mount.read_only}
         for owner in (each.name for each in pod.metadata.owners if each.kind == "DaemonSet"):

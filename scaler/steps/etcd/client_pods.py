@@ -14,6 +14,7 @@ from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import nodes, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.model.etcd_list import RESTART_ANNOTATION
+from scaler.verify.checks import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -151,5 +152,5 @@ def _parse(pod: JsonObject, owner: JsonObject) -> _Pod:
         of_daemonset=owner["kind"] == "DaemonSet",
         labels=",".join(f"{key}={value}" for key, value in meta["labels"].items() if key not in of_revision),
         created=meta["creationTimestamp"],
-        ready=any(c["type"] == "Ready" and c["status"] == "True" for c in pod["status"].get("conditions", ())),
+        ready=is_ready(pod),
     )
