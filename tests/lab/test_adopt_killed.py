@@ -67,7 +67,7 @@ def test_a_master_joins_although_its_run_is_killed_again_and_again(cluster: Fore
         process.kill()
 
     before = cluster.files()
-    killed(cluster, ADD, "learner_added", "learner_started", "member_promoted", "model_installed", "nodes_opened")
+    killed(cluster, ADD, "model_installed", "learner_added", "learner_started", "member_promoted", "nodes_opened")
     after(cluster, RESUME, "balancers_updated", while_m1_is_set_aside)
     cluster.does(*RESUME, "--yes")
     assert members(cluster)[0] == ["m1", "m2"]
