@@ -59,6 +59,8 @@ class Cni(Protocol):
 
     roles: tuple[str, ...]
     needs_pod_cidr: bool
+    # No node gets Ready before the network's operator runs, which does not tolerate a cordon.
+    needs_operator: bool
     plugins: tuple[str, ...]
     node_kinds: tuple[Resource, ...]
 
@@ -103,6 +105,7 @@ class Plain:
 
     roles: tuple[str, ...] = ()
     needs_pod_cidr = False
+    needs_operator = False
     plugins: tuple[str, ...] = ()
     node_kinds: tuple[Resource, ...] = ()
 

@@ -31,6 +31,7 @@ class Cilium(Plain):
     Its agent creates a CiliumNode for each node; scaler deletes it together with the Node.
     """
 
+    needs_operator = True
     node_kinds: tuple[Resource, ...] = (_NODES,)
 
     def read(self, clients: CniClients) -> Network:

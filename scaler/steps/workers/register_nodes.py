@@ -43,7 +43,7 @@ class RegisterNodes:
         """Describe what the step will do."""
         lines = ["Create the Node object; it stays cordoned until the smoke tests pass."]
         if _runs_operator(plan, settings):
-            lines = ["Create the Node object, without a cordon: Cilium's operator must run on the first node."]
+            lines = ["Create the Node object, without a cordon: the CNI's operator must run on the first node."]
         if startup_taint.candidates(plan):
             lines.append("A node of a pool gets a startup taint in place of the cordon, if its network tolerates that.")
         if _needs_cidr(plan, settings):
@@ -104,8 +104,8 @@ def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) ->
 
 
 def _runs_operator(plan: Plan, settings: Settings) -> bool:
-    """Return whether the node gets Ready only with Cilium's operator on it, which does not tolerate a cordon."""
-    return plan.change == init.CHANGE and settings.cni == "cilium"
+    """Return whether the network's operator must run on this node, the first of its cluster."""
+    return plan.change == init.CHANGE and cni.driver_for(settings.cni).needs_operator
 
 
 def _needs_cidr(plan: Plan, settings: Settings) -> bool:
