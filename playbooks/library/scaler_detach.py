@@ -58,9 +58,9 @@ def is_left(path: Path) -> bool:
 
 
 def routes() -> List[str]:
-    """Return the destination of every route."""
+    """Return the destination of every route, except those of Docker's own bridge."""
     shown = run(["ip", "route", "show", "table", "all"]).stdout
-    return [line.split()[0] for line in shown.splitlines() if line.strip()]
+    return [line.split()[0] for line in shown.splitlines() if line.strip() and " dev docker0 " not in line]
 
 
 def detach(module: Module) -> None:
