@@ -173,8 +173,8 @@ def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:
 class Collector:
     """The units, files and programs that were found so far."""
 
-    def __init__(self, *, secrets: bool, of_node: bool = False) -> None:
-        self.secrets, self.of_node = secrets, of_node
+    def __init__(self, *, secrets: bool, of_node: bool = False, indirect: bool = True) -> None:
+        self.secrets, self.of_node, self.indirect = secrets, of_node and indirect, indirect
         self.setup_units: List[str] = []
         self.units: List[str] = []
         self.directories: Set[str] = set()
@@ -188,7 +188,7 @@ class Collector:
         beside = os.path.dirname(process.program())
         # Others in the PATH may belong to a package that the node does not use.
         own = ":".join(filter(None, [process.environment().get("PATH"), beside]))
-        places = dict.fromkeys(("runc", "crun", "conmon", *HELPERS["dockerd"]), own)
+        places = dict.fromkeys(("runc", "crun", "conmon", *(HELPERS["dockerd"] if self.indirect else ())), own)
         helpers = [shutil.which(name, path=places.get(name, beside)) for name in HELPERS.get(process.name, ())]
         line = " ".join(process.argv)
         defaults = () if process.name == "nginx" and " -c " in line else DEFAULTS.get(process.name, ())
@@ -201,7 +201,8 @@ class Collector:
         if name in self.units or name in parents:
             return
         unit = properties(name)
-        for other in sorted(" ".join(unit[key] for key in ("Requires", "Requisite", "BindsTo", "TriggeredBy")).split()):
+        keys = ("Requires", "Requisite", "BindsTo", "TriggeredBy") if self.indirect else ("Requires",)
+        for other in sorted(" ".join(unit[key] for key in keys).split()):
             if re.fullmatch(r"(?!systemd-|dbus)[\w.-]+\.socket", other):
                 if properties(other)["ActiveState"] == "active":
                     self.add_unit(other, name, *parents)
@@ -264,7 +265,7 @@ class Collector:
 
     def follow(self, text: str) -> None:
         whole = [path for paths in WHOLE.findall(text) for path in paths.split(":")]
-        whole += PATH.findall(" ".join(WHOLE_LIST.findall(text)))
+        whole += PATH.findall(" ".join(WHOLE_LIST.findall(text))) if self.indirect else []
         if re.search(r"(?m)^kind: *Pod\b", text):
             # Other paths in a static pod are those of its container.
             whole, text = re.findall(r"hostPath:[\s{]+path: *[\"']?(/etc/(?!ssl|kubernetes\s)[\w./-]+)", text), ""
@@ -279,7 +280,7 @@ class Collector:
         """Add the enabled units that send the API's address to the masters with rules in the kernel."""
         servers = " ".join(each["server"] for each in self.kubeconfigs.values())
         addresses = "|".join(map(re.escape, re.findall(r"//(?!127\.)([\d.]+)", servers)))
-        for name, text in enabled_services() if addresses else ():
+        for name, text in enabled_services() if addresses and self.indirect else ():
             programs = re.findall(r"\b(ipvsadm(?= )|iptables(?= .*DNAT))", text)
             if programs and name not in self.units + self.setup_units and re.search(r"\b(%s)\b" % addresses, text):
                 self.add_unit(name)
@@ -311,9 +312,13 @@ class Collector:
                 self.add(real, follow=False)
 
 
-def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool) -> Json:
-    """Read the components with these ``names``, and ``paths``; with a ``pod_network`` also what sets that up."""
-    found = Collector(secrets=secrets, of_node="kubelet" in names)
+def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool, indirect: bool = True) -> Json:
+    """Read the components with these ``names``, and ``paths``; with a ``pod_network`` also what sets that up.
+
+    Without ``indirect``, leave out what models of earlier releases lack: related units, lists of plugin directories,
+    Docker's programs in other directories, and owners.
+    """
+    found = Collector(secrets=secrets, of_node="kubelet" in names, indirect=indirect)
     every = components(each for each in processes(names) if each.unit())
     running = {name: every[name] for name in names if name in every}
     for each in running.values():
@@ -329,10 +334,10 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool)
             found.add(path, follow=False)
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
     return dict(
-        {key: value for key, value in vars(found).items() if key not in ("secrets", "of_node")},
+        {key: value for key, value in vars(found).items() if key not in ("secrets", "of_node", "indirect")},
         units=sorted(found.units, key=started_last.__contains__),
         directories=sorted(found.directories),
-        owners=dict(owners([*found.files, *found.directories])),
+        owners=dict(owners([*found.files, *found.directories])) if indirect else {},
         commands={name: command(each) for name, each in running.items()},
         hosts=text_of("/etc/hosts"),
     )

@@ -154,11 +154,17 @@ def fetch_manifest(url: str, variables: Variables, *, verify: bool) -> None:
         fetch(url, variables, {"Accept": MANIFESTS, "Authorization": "Bearer %s" % token}, verify=verify)
 
 
-def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]]) -> Json:
-    """Request the manifest of an image from its mirrors and its registry, as containerd does."""
+def split_image(image: str) -> Tuple[str, str, str, str]:
+    """Return registry, repository, tag and digest of an image; the last two may be empty."""
     registry, name, tag, pinned = re.findall(r"^(?:(localhost|[^/]*[.:][^/]*)/)?([^:@]+):?([^@]*)@?(.*)", image)[0]
     registry = registry or "docker.io"
     name = "library/" + name if registry == "docker.io" and "/" not in name else name
+    return registry, name, tag, pinned
+
+
+def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]]) -> Json:
+    """Request the manifest of an image from its mirrors and its registry, as containerd does."""
+    registry, name, tag, pinned = split_image(image)
     # The inventory's mirrors replace the host's file.
     given, top = mirrors.get(registry, []), "/etc/containerd/certs.d/"
     own = [] if given else list(filter(os.path.isdir, (top + registry, top + "_default")))

@@ -1,21 +1,16 @@
-"""Copy the programs and images of running workers to scaler's cache, where each is named by its SHA-256."""
+"""Copy the programs of running workers to scaler's cache, where each is named by its SHA-256."""
 
 from __future__ import annotations
 
-import base64
-import hashlib
-import re
 import secrets
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError, PreflightError, ScalerError
-from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.local.digests import digest_of
-from scaler.gateways.local.files import sha256, write_atomically
+from scaler.gateways.local.files import sha256
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
-from scaler.model.docker import docker_of
 from scaler.model.names import ARCHITECTURES
 from scaler.preflight import Finding
 
@@ -25,23 +20,20 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh, SshFiles
     from scaler.model.inventory import Host
-    from scaler.model.worker_model import Program, WorkerModel
+    from scaler.model.worker_model import Program
 
 # The field e_machine in the header of a program.
 _ELF_MACHINES = {b"\x3e\x00": "amd64", b"\xb7\x00": "arm64"}
-# Without --local, which containerd has since 1.7, ctr 2 may end with success before it has written everything.
-_EXPORT = """
-own=$("$1" images export --help | grep -ow -m 1 -e --local)
-{ "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
-"""
-# The imageID of a pulled image has its repository.
-_NOT_PULLED = re.compile(r"(docker://)?sha256:|(.*/)?import-[\d-]+@")
-_SAVE = '{ "$1" save -- "$2" && echo exported >&2; } | base64'
 
 
 def directory() -> Path:
     """Return the directory of the copies."""
     return cache_dir() / "copied"
+
+
+def has_copy(digest: str) -> bool:
+    """Return whether this machine has an intact copy with the SHA-256 ``digest``."""
+    return digest_of(directory() / digest, cache_dir() / "digests.json") == digest
 
 
 def architecture(programs: Mapping[str, Program]) -> str:
@@ -89,7 +81,7 @@ def fetch_programs(
     directory().mkdir(parents=True, exist_ok=True)
     for path, program in programs.items():
         target, errors = directory() / program.sha256, []
-        if digest_of(target, cache_dir() / "digests.json") == program.sha256:
+        if has_copy(program.sha256):
             continue
         for host in hosts:
             progress(f"copying {path} from {host.name}")
@@ -114,56 +106,3 @@ def _fetch(ssh: SshFiles, host: Host, path: str, target: Path) -> None:
         copy.replace(target)
     finally:
         copy.unlink(missing_ok=True)
-
-
-def image_client(model: WorkerModel, kubelet_version: str) -> str:
-    """Return the client of the runtime that has the kubelet's images; empty if the nodes have none."""
-    docker = docker_of(model, kubelet_version)
-    return docker.client if docker else model.path_of("ctr")
-
-
-def import_command(client: str) -> list[str]:
-    """Return the command with which ``client`` imports an archive, without the archive's path."""
-    if client.endswith("docker"):
-        return [client, "load", "--input"]
-    return [client, "--namespace", "k8s.io", "images", "import"]
-
-
-def imported_images(kube: Kube, node: str) -> list[str]:
-    """Return the images of DaemonSets in the host's network that ``node`` got from archives, not from a registry."""
-    try:
-        pods = kube.get(resources.PODS, fields=f"spec.nodeName={node}")
-    except ForbiddenError:
-        return []
-    return [
-        container["image"]
-        for pod in pods
-        if pod["spec"].get("hostNetwork")
-        and any(owner["kind"] == "DaemonSet" for owner in pod["metadata"].get("ownerReferences", ()))
-        for kind in ("initContainer", "container")
-        for container in pod["spec"].get(f"{kind}s", ())
-        for each in pod.get("status", {}).get(f"{kind}Statuses", ())
-        if each["name"] == container["name"] and _NOT_PULLED.match(each.get("imageID", ""))
-    ]
-
-
-def fetch_image(ssh: Ssh, host: Host, client: str, image: str) -> str:
-    """Export ``image`` with the ``client`` ctr or docker; return the archive's SHA-256, empty if it is not there."""
-    if client.endswith("docker") and "@" in image:
-        # docker load does not restore the digest by which a pod would name the image.
-        return ""
-    result = ssh.run(host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _full(image)])
-    if "exported" not in result.err.splitlines():
-        return ""
-    archive = base64.b64decode(result.out)
-    digest = hashlib.sha256(archive).hexdigest()
-    write_atomically(directory() / digest, archive)
-    return digest
-
-
-def _full(image: str) -> str:
-    """Return the name with registry and tag, which ctr needs."""
-    first, slash, _ = image.partition("/")
-    if not (slash and re.search(r"[.:]|^localhost$", first)):
-        image = f"docker.io/{'' if slash else 'library/'}{image}"
-    return image if ":" in image.rpartition("/")[2] else f"{image}:latest"

@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from scaler.install.reference import binaries, units
+from scaler.install.reference.images import import_command
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -75,7 +76,7 @@ def install_variables(
             ],
             "directories": [values.fill(path) for path in model.directories],
             "wipe": [values.fill(path) for path in _emptied_directories(model)],
-            "import_command": binaries.import_command(image_client),
+            "import_command": import_command(image_client),
             "images": list(_archives(images)),
             "restart_journal": any(path.startswith("/etc/systemd/journald.conf") for path in model.files),
         }

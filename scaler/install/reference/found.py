@@ -88,9 +88,16 @@ def find(
     pod_network: str = "",
     paths: Iterable[str] = (),
     secrets: bool = False,
+    indirect: bool = True,
 ) -> ComponentFiles:
     """Read ``components`` and ``paths`` on ``host``; with a ``pod_network`` also what sets that up."""
-    request = {"names": components, "pod_network": pod_network, "paths": list(paths), "secrets": secrets}
+    request = {
+        "names": components,
+        "pod_network": pod_network,
+        "paths": list(paths),
+        "secrets": secrets,
+        "indirect": indirect,
+    }
     return host_script.read(
         ssh, host, "files.read", request, ComponentFiles, failed="its files could not be read", timeout=120
     )

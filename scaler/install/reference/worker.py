@@ -85,9 +85,11 @@ def read(
     daemonset: bool,
     paths: Iterable[str] = (),
     secrets: bool = False,
+    indirect: bool = True,
 ) -> RunningWorker:
     """Read ``host``, and ``paths`` there; if a ``daemonset`` sets up the pod network, its files are left out."""
-    found = find(ssh, host, _COMPONENTS, pod_network="" if daemonset else pod_network, paths=paths, secrets=secrets)
+    network = "" if daemonset else pod_network
+    found = find(ssh, host, _COMPONENTS, pod_network=network, paths=paths, secrets=secrets, indirect=indirect)
     worker = RunningWorker(node, found, pod_network)
     if worker.kubeconfig("kubelet") not in found.kubeconfigs:
         raise PreflightError(f"{host.name}: no systemd service runs a kubelet with a kubeconfig there")

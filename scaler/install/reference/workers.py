@@ -20,6 +20,7 @@ from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
 from scaler.install.reference.build import differences
+from scaler.install.reference.images import fetch_images, image_client
 from scaler.install.workers import (
     API_CLIENT_SIGNER,
     CACHE,
@@ -119,15 +120,22 @@ class ModelWorkers(WorkerInstaller):
             return NodeBuild()
         model = _without_ipv6_ranges(self.usable_model(), state)
         running = _read_running(session, model, state, progress)
-        if running and (different := list(differences(model, running))):
-            name = running.node.name
+        warnings = tuple(self._compare(session, model, running)) if running else ()
+        return NodeBuild(STEPS, copy_from_node(session, model, state, running, progress), warnings=warnings)
+
+    def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
+        """Refuse a model that differs from ``running``; only warn about what earlier releases did not collect."""
+        name, different = running.node.name, list(differences(model, running))
+        if not different:
+            return
+        if any(differences(model, _read_node(session, model, running.node, indirect=False))):
             raise PreflightError(
                 "\n".join([f"the running node {name} differs from the worker model:", *different]),
                 hint=f"if {name} is right: {_refresh_command(name)}; if the model is right, give these files "
                 f"'compare: false', or list them under 'ignored', in {self._directory / stored.INDEX}; "
                 "nothing was changed",
             )
-        return NodeBuild(STEPS, copy_from_node(session, model, state, running, progress))
+        yield f"new nodes may not start: {'; '.join(different)}; to update the worker model: {_refresh_command(name)}"
 
     def complete_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
@@ -138,7 +146,7 @@ class ModelWorkers(WorkerInstaller):
         cluster = session.cluster
         entries = entries_to_add(session, source.model, state, hosts)
         source, warnings = pod_files.complete(session, state, hosts, source)
-        warnings += [*_unverified(source, cluster), *route_warnings(entries, state, hosts)]
+        warnings += [*build.warnings, *_unverified(source, cluster), *route_warnings(entries, state, hosts)]
         if node := cluster.hosts().get(source.compared):
             known = system.copied_paths(source.model, node)
             warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
@@ -258,7 +266,7 @@ class ModelNodes(NodeInstaller):
         if dual_stack and (text := "".join(f"{name} = 2\n" for name in accept_ra_sysctls(context.ssh, host))):
             files, texts = model.files | {ACCEPT_RA: ModelFile()}, model.texts | {ACCEPT_RA: text}
             model = model.model_copy(update={"files": files, "texts": texts})
-        client = binaries.image_client(model, context.cluster.settings.kubernetes_version)
+        client = image_client(model, context.cluster.settings.kubernetes_version)
         return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name), client)
 
     def start_kubelet(self, context: JoinContext, host: Host) -> bool:
@@ -334,25 +342,20 @@ def copy_from_node(
 ) -> FromModel:
     """Copy programs and images from the ``running`` node, if there is one."""
     settings = session.cluster.settings
-    client = binaries.image_client(model, settings.kubernetes_version)
+    client = image_client(model, settings.kubernetes_version)
     hosts = [session.cluster.hosts()[running.node.name]] if running else []
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
-    images = {}
-    for host in hosts if client else ():
-        imported = binaries.imported_images(session.kube, host.name)
-        for image in dict.fromkeys((settings.pause_image, settings.verify_image, *imported)):
-            if image in imported:
-                progress(f"copying the image {image} from {host.name}")
-            images[image] = binaries.fetch_image(session.ssh, host, client, image)
+    wanted = (settings.pause_image, settings.verify_image)
+    images = fetch_images(session.ssh, session.kube, hosts[0], client, wanted, progress) if hosts and client else {}
     binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
         model=model.with_nodes(running.found.node_names if running else ()),
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
         routes={address: cidr for address, cidr in routes.items() if cidr},
-        images={image: digest for image, digest in images.items() if digest},
+        images=images,
     )
 
 
@@ -369,12 +372,10 @@ def _read_running(
     session: PlanningSession, model: WorkerModel, state: ClusterState, progress: Progress
 ) -> RunningWorker | None:
     errors, nodes = [], {node.name: node for node in state.nodes}
-    pod_cidr, daemonset = session.cluster.settings.pod_cidr, model.control_plane.network_daemonset
-    paths = (*model.files, *model.programs)
     for host in source_hosts(session.cluster, model, state):
         progress(f"comparing the worker model with {host.name}")
         try:
-            return worker.read(session.ssh, host, nodes[host.name], pod_cidr, daemonset=daemonset, paths=paths)
+            return _read_node(session, model, nodes[host.name])
         except ScalerError as e:
             errors.append(e.message)
     if errors:
@@ -383,6 +384,12 @@ def _read_running(
             hint="repair the access to one of them; nothing was changed",
         )
     return None
+
+
+def _read_node(session: PlanningSession, model: WorkerModel, node: Node, *, indirect: bool = True) -> RunningWorker:
+    host, pod_cidr = session.cluster.hosts()[node.name], session.cluster.settings.pod_cidr
+    daemonset, paths = model.control_plane.network_daemonset, (*model.files, *model.programs)
+    return worker.read(session.ssh, host, node, pod_cidr, daemonset=daemonset, paths=paths, indirect=indirect)
 
 
 def _refresh_command(node: str) -> str:

@@ -1,10 +1,37 @@
 """On a site without a registry, a new node gets the images of the network from a running node."""
 
+import base64
+from pathlib import Path
+from unittest.mock import Mock
+
 import pytest
 
-from scaler.install.reference.binaries import imported_images
+from scaler.gateways.ssh import SshResult
+from scaler.install.reference.binaries import directory
+from scaler.install.reference.images import fetch_images, imported_images
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
+from tests.unit.examples import host
+
+
+def with_pod(image_id: str, owner: str = "DaemonSet", *, host_network: bool = True) -> FakeKube:
+    kube = FakeKube(FakeClock())
+    # The fake keeps the status only of a pod that has ended.
+    kube.add(
+        "Pod",
+        "calico",
+        metadata={"name": "calico", "namespace": "kube-system", "ownerReferences": [{"kind": owner}]},
+        spec={
+            "nodeName": "n1",
+            "hostNetwork": host_network,
+            "initContainers": [{"name": "i", "image": "calico/cni:v3"}],
+        },
+        status={
+            "phase": "Succeeded",
+            "initContainerStatuses": [{"name": "i", "imageID": image_id}],
+        },
+    )
+    return kube
 
 
 @pytest.mark.parametrize(
@@ -23,21 +50,22 @@ from tests.fakes.kube import FakeKube
 def test_only_imported_images_of_daemons_are_copied(
     image_id: str, owner: str, *, host_network: bool, copied: bool
 ) -> None:
-    kube = FakeKube(FakeClock())
-    # The fake keeps the status only of a pod that has ended.
-    kube.add(
-        "Pod",
-        "calico",
-        metadata={"name": "calico", "namespace": "kube-system", "ownerReferences": [{"kind": owner}]},
-        spec={
-            "nodeName": "n1",
-            "hostNetwork": host_network,
-            "initContainers": [{"name": "i", "image": "calico/cni:v3"}],
-        },
-        status={
-            "phase": "Succeeded",
-            "initContainerStatuses": [{"name": "i", "imageID": image_id}],
-        },
-    )
-    assert imported_images(kube, "n1") == ["calico/cni:v3"] * copied
-    assert imported_images(kube, "n2") == []
+    kube = with_pod(image_id, owner, host_network=host_network)
+    assert list(imported_images(kube, "n1")) == ["calico/cni:v3"] * copied
+    assert imported_images(kube, "n2") == {}
+
+
+def test_an_image_is_exported_again_only_if_it_changed_or_its_copy_is_damaged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path))
+
+    def fetch(image_id: str, on_host: bytes) -> Path:
+        ssh = Mock(run=lambda *_: SshResult(0, base64.b64encode(on_host).decode(), "exported"))
+        return directory() / fetch_images(ssh, with_pod(image_id), host("n1", 1), "ctr", (), print)["calico/cni:v3"]
+
+    first = fetch("sha256:ab", b"first")
+    assert fetch("sha256:ab", b"second") == first
+    assert fetch("sha256:cd", b"second").read_bytes() == b"second"
+    first.write_bytes(b"damaged")
+    assert fetch("sha256:ab", b"first").read_bytes() == b"first"

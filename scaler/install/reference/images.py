@@ -1,0 +1,100 @@
+"""Copy container images from a running node to this machine, for sites without a registry."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from scaler.facts.scripts.services import split_image
+from scaler.gateways.kube import ForbiddenError, Kube, resources
+from scaler.gateways.local.files import write_atomically
+from scaler.install.reference.binaries import directory, has_copy
+from scaler.model.docker import docker_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+    from scaler.model.worker_model import WorkerModel
+
+# Without --local, which containerd has since 1.7, ctr 2 may end with success before it has written everything.
+_EXPORT = """
+own=$("$1" images export --help | grep -ow -m 1 -e --local)
+{ "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
+"""
+# The imageID of a pulled image has its repository.
+_NOT_PULLED = re.compile(r"(docker://)?sha256:|(.*/)?import-[\d-]+@")
+_SAVE = '{ "$1" save -- "$2" && echo exported >&2; } | base64'
+
+
+def image_client(model: WorkerModel, kubelet_version: str) -> str:
+    """Return the client of the runtime that has the kubelet's images; empty if the nodes have none."""
+    docker = docker_of(model, kubelet_version)
+    return docker.client if docker else model.path_of("ctr")
+
+
+def import_command(client: str) -> list[str]:
+    """Return the command with which ``client`` imports an archive, without the archive's path."""
+    if client.endswith("docker"):
+        return [client, "load", "--input"]
+    return [client, "--namespace", "k8s.io", "images", "import"]
+
+
+def fetch_images(
+    ssh: Ssh, kube: Kube, host: Host, client: str, wanted: Iterable[str], progress: Callable[[str], None]
+) -> dict[str, str]:
+    """Copy the ``wanted`` and the imported images that ``host`` has; return the SHA-256 of each archive, by image."""
+    digests = {image: _export(ssh, host, client, image) for image in wanted}
+    for image, image_id in imported_images(kube, host.name).items():
+        # These images are large, so each build of one is copied only once.
+        record = directory() / f"{hashlib.sha256(f'{client} {image} {image_id}'.encode()).hexdigest()}.image"
+        with suppress(OSError, ValueError):
+            if has_copy(digest := record.read_text()):
+                digests[image] = digest
+        if image not in digests:
+            progress(f"copying the image {image} from {host.name}")
+            digests[image] = _export(ssh, host, client, image)
+            write_atomically(record, digests[image].encode())
+    return {image: digest for image, digest in digests.items() if digest}
+
+
+def imported_images(kube: Kube, node: str) -> dict[str, str]:
+    """Return the images of DaemonSets in the host's network that ``node`` got from archives, with their IDs."""
+    try:
+        pods = kube.get(resources.PODS, fields=f"spec.nodeName={node}")
+    except ForbiddenError:
+        return {}
+    return {
+        container["image"]: each["imageID"]
+        for pod in pods
+        if pod["spec"].get("hostNetwork")
+        and any(owner["kind"] == "DaemonSet" for owner in pod["metadata"].get("ownerReferences", ()))
+        for kind in ("initContainer", "container")
+        for container in pod["spec"].get(f"{kind}s", ())
+        for each in pod.get("status", {}).get(f"{kind}Statuses", ())
+        if each["name"] == container["name"] and _NOT_PULLED.match(each.get("imageID", ""))
+    }
+
+
+def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
+    """Export ``image`` with the ``client`` ctr or docker; return the archive's SHA-256, empty if it is not there."""
+    if client.endswith("docker") and "@" in image:
+        # docker load does not restore the digest by which a pod would name the image.
+        return ""
+    result = ssh.run(host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _full(image)])
+    if "exported" not in result.err.splitlines():
+        return ""
+    archive = base64.b64decode(result.out)
+    digest = hashlib.sha256(archive).hexdigest()
+    write_atomically(directory() / digest, archive)
+    return digest
+
+
+def _full(image: str) -> str:
+    """Return the name with registry and tag, which ctr needs."""
+    registry, name, tag, pinned = split_image(image)
+    return f"{registry}/{name}@{pinned}" if pinned else f"{registry}/{name}:{tag or 'latest'}"
