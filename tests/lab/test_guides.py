@@ -82,7 +82,8 @@ def test_certificates_are_renewed(cluster: Foreign) -> None:
 
 def test_the_worker_leaves_without_a_trace(cluster: Foreign, files_of_empty_host: dict[str, str]) -> None:
     assert cluster.does("remove-node", "n2", "--yes")["removed"] == ["n2"]
-    assert changed(files_of_empty_host, cluster.files()["n2"]).keys() == set()
+    # groupdel writes these backups.
+    assert changed(files_of_empty_host, cluster.files()["n2"]).keys() <= {"/etc/group-", "/etc/gshadow-"}
 
 
 def test_a_new_pod_on_an_old_node_gets_an_address_and_resolves_a_name(cluster: Foreign) -> None:

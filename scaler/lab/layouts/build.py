@@ -16,9 +16,10 @@ from cryptography.hazmat.primitives import serialization
 from scaler.errors import InputError, LabError
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
+from scaler.install.reference.images import import_command
 from scaler.lab import cgroups, images, inventory
 from scaler.lab.components.store import architecture_here
-from scaler.lab.layouts import LabChoices, LabLayout, LabRuntime, docker, objects, registry
+from scaler.lab.layouts import LabChoices, LabLayout, LabRuntime, objects, registry
 from scaler.lab.layouts.hosts import place, share
 from scaler.lab.layouts.model import read
 from scaler.lab.layouts.values import Build, Placement
@@ -208,15 +209,14 @@ def _programs(store: Path, versions: Mapping[str, str]) -> dict[str, Path]:
 
 
 def _start_runtime(build: Build, archives: Iterable[Path], host: LabMachine) -> None:
+    docker = build.choices.runtime is LabRuntime.docker
+    if docker:
+        host.exec(["groupadd", "--force", "--system", "docker"])
+        host.exec(["systemctl", "enable", "--now", "docker.socket"])
     _start(host, [build.choices.runtime.value])
-    if build.choices.runtime is LabRuntime.docker:
-        docker.load_images(host, archives)
-        return
+    client = "docker" if docker else f"{build.layout.directory_of('ctr')}/ctr"
     for archive in archives:
-        host.exec(
-            [f"{build.layout.directory_of('ctr')}/ctr", "-n", "k8s.io", "images", "import", share(host, archive)],
-            timeout=120,
-        )
+        host.exec([*import_command(client), share(host, archive)], timeout=120)
 
 
 def _run(build: Build, command: str, host: LabMachine) -> None:

@@ -19,6 +19,16 @@ files:
           previous=$word
       done
       exec runc "$@"
+  # The service does not name this socket, and no package has created its group.
+  /usr/lib/systemd/system/docker.socket:
+    text: |
+      [Socket]
+      ListenStream=/run/docker.sock
+      SocketMode=0660
+      SocketGroup=docker
+
+      [Install]
+      WantedBy=sockets.target
   # Docker has mirrors only for Docker Hub, so it reaches the port of the lab's registry as a proxy.
   /usr/lib/systemd/system/docker.service:
     text: |
@@ -28,7 +38,7 @@ files:
 
       [Service]
       Environment=HTTP_PROXY=http://scaler.local:5000
-      ExecStart={{ directory_of('dockerd') }}/dockerd
+      ExecStart={{ directory_of('dockerd') }}/dockerd -H fd://
       Type=notify
       Delegate=yes
       KillMode=process
