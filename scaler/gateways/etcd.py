@@ -314,7 +314,7 @@ class Etcdctl:
     def _call(
         self, argv: Sequence[str], endpoints: Sequence[str] = (), *, partial: bool = False, repeatable: bool = True
     ) -> str:
-        """Run etcdctl on a member's host; try the next one only if a host or its etcd does not answer at all."""
+        """Run etcdctl on a member's host; try the next host if that fails, unless a change may have been made."""
 
         def is_transient(error: ScalerError) -> bool:
             return (
@@ -336,9 +336,15 @@ class Etcdctl:
 
     def _try_hosts(self, argv: Sequence[str], endpoints: Sequence[str], *, partial: bool, repeatable: bool) -> str:
         unreachable: ScalerError = EtcdError("the inventory has no etcd member")
+        failed: EtcdError | None = None
         for host in self._hosts:
             try:
                 result = self._run_on(host, argv, endpoints or [LOCAL], partial=partial)
+            except EtcdError as e:
+                # A member that was removed, or is cut off from the others, may still listen.
+                if endpoints or not repeatable:
+                    raise
+                failed = failed or e
             except LostError as e:
                 if not repeatable:
                     raise
@@ -351,7 +357,7 @@ class Etcdctl:
                 self._answered = True
                 self._prefer(host)
                 return result
-        raise unreachable
+        raise failed or unreachable
 
     def _prefer(self, host: Host) -> None:
         """Try ``host`` first from now on, so that the timeout of an unreachable host is spent only once."""

@@ -46,6 +46,7 @@ NO_LISTENER = (
     'error: code = DeadlineExceeded desc = latest balancer error: all SubConns are in TransientFailure"}\n'
     "Error: context deadline exceeded\n"
 )
+HANGS = "Error: context deadline exceeded\n"
 UNHEALTHY = '{"level":"warn","msg":"retrying of unary invoker failed"}\nError: etcdserver: unhealthy cluster\n'
 
 
@@ -357,11 +358,24 @@ def test_where_all_hosts_are_lost_at_once_they_are_waited_for(shells: Shells) ->
     assert len([line for _, line in shells.lines if line.startswith("member add")]) == 1
 
 
-@pytest.mark.parametrize("logs", [REFUSED, NO_LISTENER])
-def test_a_stopped_member_is_skipped(etcd: Etcdctl, shells: Shells, logs: str) -> None:
+@pytest.mark.parametrize("logs", [REFUSED, NO_LISTENER, HANGS, "Error: etcdserver: server stopped"])
+def test_a_member_that_is_stopped_removed_or_cut_off_is_skipped(etcd: Etcdctl, shells: Shells, logs: str) -> None:
     shells.silent.add("m1")
     shells.refused = logs
     assert len(etcd.members()) == 2
+
+
+def test_a_change_that_timed_out_is_not_sent_to_another_member(etcd: Etcdctl, shells: Shells) -> None:
+    shells.silent, shells.refused = {"m1"}, HANGS
+    with pytest.raises(EtcdError):
+        etcd.add_learner("https://10.213.0.6:2380")
+    assert [name for name, _ in shells.lines] == ["m1"]
+
+
+def test_the_error_of_a_member_is_reported_before_that_of_a_host_that_is_down(etcd: Etcdctl, shells: Shells) -> None:
+    shells.silent, shells.refused, shells.away = {"m1"}, HANGS, {"m2"}
+    with pytest.raises(EtcdError, match="m1"):
+        etcd.members()
 
 
 @pytest.mark.parametrize("harm", ["away", "silent"])
