@@ -37,7 +37,7 @@ demo: $(BIN)/.installed packages
 	@scripts/demo.sh $(BIN)/scaler $(LAB)
 
 ## make test    every flow: linters, units, clouds on loopback, and the lab's real hosts (takes root)
-test: PACKAGES += zsh ipmitool
+test: PACKAGES += zsh ipmitool iputils-ping
 test: packages check
 	$(BIN)/python -m pytest tests/lab -m "alone and not long" --durations=5
 	$(BIN)/python -m pytest tests -m "(ansible or cloud or lab) and not alone and not long" -n 2 --dist loadscope --durations=15

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.install.reference.binaries import image_client
+from scaler.install.reference.images import image_client
 from scaler.model.docker import DAEMON_JSON
 from scaler.model.state import Node
 from scaler.model.worker_model import ModelFile
