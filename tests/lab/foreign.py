@@ -54,10 +54,13 @@ class Foreign(NamedTuple):
     def environment(self) -> dict[str, str]:
         return {"SCALER_INVENTORIES": str(self.home), "SCALER_STATE_DIR": str(self.home / "state")}
 
+    @property
+    def slowness(self) -> int:
+        return 4 if any(host.spec.vm for host in self.hosts.values()) else 1
+
     def scaler(self, *argv: str) -> Completed:
         """Run scaler as its user does."""
-        timeout = 3600 if any(host.spec.vm for host in self.hosts.values()) else 900
-        return run(["nice", SCALER, *argv], check=False, timeout=timeout, env=self.environment)
+        return run(["nice", SCALER, *argv], check=False, timeout=900 * self.slowness, env=self.environment)
 
     def json(self, *argv: str) -> tuple[int, dict[str, Any]]:
         """Run scaler; return its exit code and its envelope."""
@@ -80,7 +83,7 @@ class Foreign(NamedTuple):
         """Start a pod with the name of its node, and resolve a Service's name in it; return the pod's addresses."""
         spec = json.dumps({"spec": {"nodeName": node, "terminationGracePeriodSeconds": 0}})
         self.kubectl("run", node, f"--image={images.BUSYBOX_TAG}", f"--overrides={spec}", "--", "sleep", "3600")
-        self.kubectl("wait", "--for=condition=Ready", f"pod/{node}", "--timeout=180s")
+        self.kubectl("wait", "--for=condition=Ready", f"pod/{node}", f"--timeout={180 * self.slowness}s")
         answer = self.kubectl("exec", node, "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local")
         assert str(SERVICE_NETWORK[1]) in answer.split()
         return self.kubectl("get", "pod", node, "--output=jsonpath={.status.podIPs[*].ip}").split()
