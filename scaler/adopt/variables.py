@@ -64,7 +64,7 @@ def endpoint(snapshot: ClusterReading) -> Variable:
             return Variable(name="api_endpoint", value=join_host_port(server, port), source=source)
         behind = next((each for each in host.facts.listeners if each.port == port and is_loopback(each.address)), None)
         program = f" ({behind.unit or behind.program})" if behind else ""
-        note = f"kubelets use {server}:{port}, a load balancer on each host{program}; this is {first.name}"
+        note = f"kubelets use {server}:{port}, a load balancer on each host{program}; scaler uses a master"
         return Variable(name="api_endpoint", value=fallback, source=source, note=note)
     return Variable(name="api_endpoint", value=fallback, source=f"address of {first.name}")
 
@@ -187,6 +187,7 @@ def _dns(snapshot: ClusterReading) -> Iterator[Variable]:
     given, where = _kubelet_setting(snapshot, "cluster-dns", "clusterDNS")
     if found:
         note = f"kubelets write {given} into pods ({where})" if given and found.address not in given.split(",") else ""
+        note += ", as is usual with a DNS cache on each node" if note and given.startswith("169.254.") else ""
         source = f"Service kube-system/{found.name}"
         yield Variable(name="cluster_dns", value=found.address, source=source, note=note)
     elif given and not given.startswith("169.254."):

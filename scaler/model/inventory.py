@@ -264,6 +264,8 @@ class Settings(WrittenValue):
             if not self.adopted and (other := next(filter(pods.overlaps, services), None)):
                 raise ValueError(f"pod_cidr {pods} and service_cidr {other} overlap")
             if not pods.prefixlen <= mask <= pods.max_prefixlen:
+                if ":" in self.pod_networks[0] and not self.adopted:
+                    raise ValueError(f"pod_cidr is {pods}: IPv6-only clusters are not supported; add an IPv4 network")
                 raise ValueError(f"{name} {mask} does not match pod_cidr {pods}")
         if not any(ipaddress.ip_address(self.cluster_dns) in each for each in services):
             cache = ipaddress.ip_address(self.cluster_dns).is_link_local

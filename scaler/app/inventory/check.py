@@ -61,11 +61,12 @@ def check(name: str, more: Callable[[Cluster | CloudCluster], tuple[list[InputEr
     if cluster is None:
         return Checked(None, tuple(found.errors), (), tuple(found.warnings), found.ignored)
     other_mistakes, other_warnings = more(cluster)
-    mistakes = (*found.mistakes, *_errors(_checks(cluster)), *other_mistakes)
+    of_settings = (*found.mistakes, *networks.mistakes(cluster))
+    mistakes = (*of_settings, *_errors(_checks(cluster)), *other_mistakes)
     # Before init, hosts on standby may be meant as masters, and the endpoint can still change.
     several = len(cluster.masters) > 1 or (cluster.standby and not cluster.settings.admin_kubeconfig.exists())
     warnings = (*found.warnings, *(single_master_warnings(cluster) if several else ()), *other_warnings)
-    if not found.mistakes:
+    if not of_settings:
         warnings += tuple(networks.warnings(cluster))
     return Checked(cluster, mistakes, () if mistakes else tuple(_todo(cluster)), warnings, found.ignored)
 
@@ -88,7 +89,6 @@ def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:
 def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     """Yield the checks of everything that the inventory names."""
     settings = cluster.settings
-    yield partial(networks.must_be_supported, cluster)
     yield partial(digests.find_missing, cluster)
     if settings.admin_kubeconfig.exists():
         yield partial(kubeconfig.read, settings.admin_kubeconfig)

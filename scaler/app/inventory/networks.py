@@ -23,10 +23,14 @@ _NODE_BITS, _SERVICE_PREFIX = 16, 108
 
 
 def must_be_supported(cluster: Cluster) -> None:
-    """Raise InputError if scaler cannot build a cluster with these address families; an adopted one already runs."""
-    if not cluster.settings.adopted:
-        for message, hint in _family_errors(cluster):
-            raise InputError(message, hint=hint)
+    """Raise the first of ``mistakes``."""
+    for error in mistakes(cluster):
+        raise error
+
+
+def mistakes(cluster: Cluster) -> list[InputError]:
+    """Return why scaler cannot build a cluster with these address families; an adopted cluster already runs."""
+    return [] if cluster.settings.adopted else [InputError(text, hint=hint) for text, hint in _family_errors(cluster)]
 
 
 def _family_errors(cluster: Cluster) -> Iterator[tuple[str, str]]:
@@ -36,8 +40,10 @@ def _family_errors(cluster: Cluster) -> Iterator[tuple[str, str]]:
         if ":" in value.split(",")[0]:
             kind = "clusters with IPv6 first" if "," in value else "IPv6-only clusters"
             yield f"{name} is {value}: {kind} are not supported", f"use IPv4, or pairs with IPv4 first, {pair}"
+            return
     if len(settings.pod_networks) != len(settings.service_networks):
         yield "only one of pod_cidr and service_cidr is a pair", f"a dual-stack cluster needs two pairs, {pair}"
+        return
     addresses = {name: host.address for name, host in cluster.control_plane.items()}
     if ipv6 := [
         f"{name} ({ip})" for name, ip in (addresses | {"api_endpoint": settings.api_host}).items() if ":" in ip
@@ -90,8 +96,8 @@ def warnings(cluster: Cluster) -> Iterator[str]:
     # The controller manager of an adopted cluster may allocate no pod CIDRs.
     allocated = not settings.masters_from_reference or cni.driver_for(settings.cni).needs_pod_cidr
     for variable, (cidr, mask) in zip(NODE_MASKS, settings.node_masks.items(), strict=False):
-        if allocated and (room := count_free(cidr, mask, ())) < len(nodes):
+        if allocated and (room := count_free(cidr, mask, ())) < max(len(nodes), 2):
             yield (
-                f"pod_cidr {cidr} has {room} pod CIDRs (/{mask}) for {len(nodes)} hosts, including "
-                f"those on standby; more nodes need a larger pod_cidr or a higher {variable}"
+                f"pod_cidr {cidr} has room for only {room} of /{mask}, and the inventory's hosts need {len(nodes)}, "
+                f"including those on standby; more nodes need a larger pod_cidr or a higher {variable}"
             )

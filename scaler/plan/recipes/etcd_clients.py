@@ -47,7 +47,7 @@ def add_to(plan: Plan, found: EtcdList, staying: Sequence[str], joining: Sequenc
             f"scaler kubectl -- -n {found.namespace} edit daemonset {found.daemonset}"
         )
     steps = _steps(plan, works=found.reaches(staying) and not found.restart_until)
-    untouched = f"apart from the CNI's list and pods, {plan.untouched}"
+    untouched = f"{plan.untouched}; but the CNI's pods restart"
     return plan.model_copy(update={"steps": steps, "untouched": untouched, "warnings": (*plan.warnings, *warnings)})
 
 

@@ -10,6 +10,7 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.app import init
+from scaler.app.inventory import networks
 from scaler.app.session import read_cluster
 from scaler.cli.main import app
 from scaler.errors import InputError
@@ -67,6 +68,22 @@ def test_a_network_that_cannot_work_is_named(tmp_path: Path, variables: Any, wor
     assert run("check", tmp_path)["data"]["warnings"] == [naming(*words)]
 
 
+def test_a_pod_network_for_a_single_node_is_named_before_a_second_host_is_listed(tmp_path: Path) -> None:
+    write(tmp_path, {}, 0, **PAIRS | {"pod_cidr": "10.244.0.0/16,fd00:2::/64"})
+    cluster = read_cluster(str(tmp_path)).model_copy(update={"workers": ()})
+    assert list(networks.warnings(cluster)) == [naming("fd00:2::/64", "pod_cidr_node_mask_ipv6")]
+
+
+def test_both_oversized_networks_are_reported(tmp_path: Path) -> None:
+    write(tmp_path, {}, pod_cidr="10.244.0.0/16,fd00:2::/40", service_cidr="10.96.0.0/16,fd00:1::/64")
+    assert run("check", tmp_path, 3)["error"]["message"].splitlines() == [naming("fd00:2::/40"), naming("fd00:1::/64")]
+
+
+def test_an_ipv6_only_cluster_gets_no_advice_to_use_ipv6(tmp_path: Path) -> None:
+    write(tmp_path, {}, 0, **IPV6)
+    assert run("check", tmp_path, 3)["data"]["warnings"] == []
+
+
 def test_init_refuses_an_ipv6_only_cluster_before_it_uses_a_client(tmp_path: Path) -> None:
     write(tmp_path, {}, 0, **IPV6)
     session: Any = SimpleNamespace(cluster=read_cluster(str(tmp_path)))
@@ -96,6 +113,7 @@ def test_pairs_and_an_adopted_cluster_with_services_among_pods_pass(tmp_path: Pa
     ("variables", "word"),
     [
         (IPV6, "IPv6-only"),
+        (IPV6 | {"pod_cidr_node_mask": 24}, "IPv6-only"),
         ({"pod_cidr": "fd00:2::/56,10.244.0.0/16"}, "IPv6 first"),
         ({"pod_cidr": "10.244.0.0/16,10.245.0.0/16"}, "pod_cidr"),
         ({"pod_cidr": "10.244.0.0/16"}, "pair"),
