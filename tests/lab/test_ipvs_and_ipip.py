@@ -1,6 +1,6 @@
 """A worker joins and leaves an adopted cluster with IPVS and Calico's IP-in-IP; each node has its own kernel.
 
-Without KVM the two machines are emulated: run nothing beside these tests.
+Without KVM the two machines are emulated: these tests take about an hour, so run nothing beside them.
 """
 
 from __future__ import annotations
@@ -26,6 +26,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("SCALER_TIMEOUT_FACTOR", "10")
         with adopted(LabLayout.hard_way, tmp_path_factory.mktemp("home"), shape, []) as found:
+            # With four system pods, an emulated node needs up to nine minutes to start another pod.
+            for name, replicas in (("coredns", 1), ("calico-kube-controllers", 0)):
+                found.kubectl("-n", "kube-system", "scale", f"deployment/{name}", f"--replicas={replicas}")
             found.put_on_standby("n2")
             yield found
 
