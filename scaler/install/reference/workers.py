@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import re
 import secrets
+from contextlib import suppress
 from datetime import timedelta
 from itertools import pairwise
 from pathlib import PurePosixPath
@@ -340,23 +341,39 @@ def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | Non
 def copy_from_node(
     session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
 ) -> FromModel:
-    """Copy programs and images from the ``running`` node, if there is one."""
-    settings = session.cluster.settings
-    client = image_client(model, settings.kubernetes_version)
-    hosts = [session.cluster.hosts()[running.node.name]] if running else []
+    """Copy programs and images from the ``running`` node, or else from a master that is a Ready node."""
+    masters = [host for host in session.cluster.masters if (node := state.node(host.name)) and node.ready]
+    hosts = [session.cluster.hosts()[running.node.name]] if running else masters
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
-    wanted = (settings.pause_image, settings.verify_image)
-    images = fetch_images(session.ssh, session.kube, hosts[0], client, wanted, progress) if hosts and client else {}
     binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
         model=model.with_nodes(running.found.node_names if running else ()),
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
         routes={address: cidr for address, cidr in routes.items() if cidr},
-        images=images,
+        images=_images(session, model, hosts[0], progress)
+        if running
+        else _masters_images(session, model, hosts, progress),
     )
+
+
+def _images(session: PlanningSession, model: WorkerModel, host: Host, progress: Progress) -> dict[str, str]:
+    settings = session.cluster.settings
+    client, wanted = image_client(model, settings.kubernetes_version), (settings.pause_image, settings.verify_image)
+    return fetch_images(session.ssh, session.kube, host, client, wanted, progress) if client else {}
+
+
+def _masters_images(
+    session: PlanningSession, model: WorkerModel, masters: Sequence[Host], progress: Progress
+) -> dict[str, str]:
+    """Return the images of the first master that answers and has the architecture of the model."""
+    others = binaries.architecture_errors(session.ssh, masters, model.programs, model.reference)
+    for host in (each for each in masters if each.name not in others):
+        with suppress(ScalerError):
+            return _images(session, model, host, progress)
+    return {}
 
 
 def _without_ipv6_ranges(model: WorkerModel, state: ClusterState) -> WorkerModel:

@@ -6,12 +6,17 @@ from unittest.mock import Mock
 
 import pytest
 
+from scaler.errors import UnreachableError
 from scaler.gateways.ssh import SshResult
 from scaler.install.reference.binaries import directory
 from scaler.install.reference.images import fetch_images, imported_images
+from scaler.install.reference.workers import copy_from_node
+from scaler.model.inventory import Host
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
+from tests.unit import examples
 from tests.unit.examples import host
+from tests.unit.install.reference.workers import model_of, worker
 
 
 def with_pod(image_id: str, owner: str = "DaemonSet", *, host_network: bool = True) -> FakeKube:
@@ -69,3 +74,21 @@ def test_an_image_is_exported_again_only_if_it_changed_or_its_copy_is_damaged(
     assert fetch("sha256:cd", b"second").read_bytes() == b"second"
     first.write_bytes(b"damaged")
     assert fetch("sha256:ab", b"first").read_bytes() == b"first"
+
+
+def test_without_a_ready_worker_the_images_come_from_a_master_that_answers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path))
+
+    def export(on: Host, _: object) -> SshResult:
+        if on.name == "m1":
+            raise UnreachableError("m1: SSH does not answer")
+        return SshResult(0, base64.b64encode(on.name.encode()).decode(), "exported")
+
+    cluster = examples.cluster().model_copy(update={"masters": (host("m1", 11), host("m2", 12))})
+    session = Mock(cluster=cluster, ssh=Mock(run=export), kube=FakeKube(FakeClock()), clock=FakeClock())
+    model = model_of(worker(1)).model_copy(update={"programs": {}, "packages": {"/usr/bin/ctr": "containerd"}})
+    state = examples.state(*(examples.node(each.name, each.address) for each in cluster.masters))
+    images = copy_from_node(session, model, state, None, print).images
+    assert (directory() / images[cluster.settings.pause_image]).read_text() == "m2"
