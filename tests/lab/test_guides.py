@@ -82,8 +82,9 @@ def test_certificates_are_renewed(cluster: Foreign) -> None:
 
 def test_the_worker_leaves_without_a_trace(cluster: Foreign, files_of_empty_host: dict[str, str]) -> None:
     assert cluster.does("remove-node", "n2", "--yes")["removed"] == ["n2"]
-    # groupdel writes these backups.
-    assert changed(files_of_empty_host, cluster.files()["n2"]).keys() <= {"/etc/group-", "/etc/gshadow-"}
+    # Only Docker's socket needs a group, and groupdel writes these backups.
+    backups = {"/etc/group-", "/etc/gshadow-"} if cluster.layout is LabLayout.opt_kubernetes else set()
+    assert changed(files_of_empty_host, cluster.files()["n2"]).keys() - backups == set()
 
 
 def test_a_new_pod_on_an_old_node_gets_an_address_and_resolves_a_name(cluster: Foreign) -> None:

@@ -57,7 +57,7 @@ def test_a_load_balancer_on_each_host_is_no_endpoint_for_this_machine() -> None:
     snapshot = readings.cluster(server="https://127.0.0.1:8443", worker={"listeners": [listener]})
     endpoint = found(snapshot)["api_endpoint"]
     assert endpoint.value == "10.0.0.1:6443"
-    assert endpoint.note == naming("127.0.0.1:8443", "kube-nginx")
+    assert endpoint.note == naming("127.0.0.1:8443", "kube-nginx", "master")
 
 
 def test_the_endpoint_is_what_the_kubelets_use() -> None:
