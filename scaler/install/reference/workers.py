@@ -342,20 +342,23 @@ def copy_from_node(
     session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
 ) -> FromModel:
     """Copy programs and images from the ``running`` node, or else from a master that is a Ready node."""
-    masters = [host for host in session.cluster.masters if (node := state.node(host.name)) and node.ready]
-    hosts = [session.cluster.hosts()[running.node.name]] if running else masters
+    if running:
+        source = session.cluster.hosts()[running.node.name]
+        binaries.fetch_programs(session.ssh, [source], model.programs, progress)
+        images = _images(session, model, source, progress)
+    else:
+        masters = [host for host in session.cluster.masters if (node := state.node(host.name)) and node.ready]
+        binaries.fetch_programs(session.ssh, masters, model.programs, progress)
+        images = _masters_images(session, model, masters, progress)
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
-    binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
         model=model.with_nodes(running.found.node_names if running else ()),
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
         routes={address: cidr for address, cidr in routes.items() if cidr},
-        images=_images(session, model, hosts[0], progress)
-        if running
-        else _masters_images(session, model, hosts, progress),
+        images=images,
     )
 
 
