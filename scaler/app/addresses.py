@@ -43,11 +43,11 @@ def warnings(by_dns: Cluster, by_nodes: Cluster) -> list[str]:
 
 def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:
     """Return the hosts whose addresses ``plan`` writes somewhere."""
-    groups = {plan.makes, plan.leaves} - {""}
+    groups = {plan.adds_to, plan.removes_from} - {""}
     if groups - {"workers"}:
         return [*plan.hosts, *cluster.control_plane.values()]
     own = [host for host in plan.hosts if groups and host.name not in plan.dead]
-    backends = plan.makes and not plan.leaves and cluster.settings.balancer_on_each_node
+    backends = plan.adds_to and not plan.removes_from and cluster.settings.balancer_on_each_node
     return [*own, *(cluster.masters if backends else ())]
 
 

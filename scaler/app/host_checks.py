@@ -81,7 +81,7 @@ def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[Finding]:
 
 
 def _changes_control_plane(plan: Plan) -> bool:
-    return bool({plan.makes, plan.leaves} & _CONTROL_PLANE) or changes_balancers(plan)
+    return bool({plan.adds_to, plan.removes_from} & _CONTROL_PLANE) or changes_balancers(plan)
 
 
 def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool) -> _Result:

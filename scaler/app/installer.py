@@ -180,7 +180,7 @@ class Tracker:
     def _changes(self, steps: Mapping[str, Collection[str]]) -> list[HostChange]:
         """Return the changes of the earlier runs, and those of this one once its hosts have completed ``steps``."""
         # A host that is repaired does not join.
-        members = {host.name for host in getattr(self._cluster, self._plan.makes, ())}
+        members = {host.name for host in getattr(self._cluster, self._plan.adds_to, ())}
         own = (each for each in self._plan_changes(self._plan, steps) if not (each.joins and each.host.name in members))
         changes = dict(self._earlier)
         for each in own:
@@ -204,7 +204,9 @@ class Tracker:
             name: change
             for name, (run, change) in last.items()
             if run.name in named
-            or (name in plan.present and change.joins is not bool(plan.leaves) and (self._path or run.end is None))
+            or (
+                name in plan.present and change.joins is not bool(plan.removes_from) and (self._path or run.end is None)
+            )
         }
 
     def _as_listed(self, plan: Plan) -> Plan:
@@ -219,13 +221,13 @@ class Tracker:
         for host in plan.hosts:
             done = set(steps.get(host.name, ()))
             if plan.removes(host):
-                roles = roles_of(cluster, plan.leaves) if done & _LEFT else ()
+                roles = roles_of(cluster, plan.removes_from) if done & _LEFT else ()
                 if "masters" in roles and (self._path or any(each.name == host.name for each in cluster.workers)):
                     roles = (*roles, "workers")
                 if "masters" in roles and any(each.name == host.name for each in cluster.loadbalancers):
                     roles = (*roles, "loadbalancers")
-            elif done & _JOINED.get(plan.makes, set()):
-                roles = roles_of(cluster, plan.makes)
+            elif done & _JOINED.get(plan.adds_to, set()):
+                roles = roles_of(cluster, plan.adds_to)
             else:
                 roles = ("etcd",) if "member_promoted" in done else ()
             if roles:

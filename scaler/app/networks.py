@@ -44,7 +44,9 @@ class NetworkSnapshot(NamedTuple):
         """Return the settings that a plan takes from the existing nodes."""
         follows = {"kube_proxy_mode": self.proxy.mode, "kube_proxy_ipvs_scheduler": self.proxy.scheduler}
         follows[profiles.VARIABLE] = self.profile
-        return plan.ExistingNodes(follows={k: v for k, v in follows.items() if v}, works=self.network.works)
+        return plan.ExistingNodes(
+            inherited_variables={k: v for k, v in follows.items() if v}, needs_join_step=self.network.needs_join_step
+        )
 
     @property
     def warnings(self) -> tuple[str, ...]:

@@ -187,10 +187,10 @@ class Session(Runner):
         )
 
     def context_for_planning(
-        self, change: str, hosts: Sequence[Host] = (), *, makes: Group | Literal[""] = "", dead: tuple[str, ...] = ()
+        self, change: str, hosts: Sequence[Host] = (), *, adds_to: Group | Literal[""] = "", dead: tuple[str, ...] = ()
     ) -> StepContext:
         """Return the context of the plan for ``change`` before it has steps, to read the cluster as they will."""
-        plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), makes=makes, dead=dead)
+        plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), adds_to=adds_to, dead=dead)
         return self.context(plan)
 
     @property

@@ -200,7 +200,7 @@ class MachineRemoval(NamedTuple):
 
     machines: Mapping[str, NodeMachine]
     pools: Mapping[str, Pool]
-    seen: Mapping[str, RecordedIdentity]
+    identities: Mapping[str, RecordedIdentity]
     pods: Sequence[Leaving]
     warnings: tuple[str, ...] = ()
 
@@ -218,7 +218,7 @@ def shrink(
     An autoscaler is disabled before the removal, and pinned after it, to the size that remains. With min and max that
     do not include the present size, the cloud would terminate machines at once, and not necessarily these.
     """
-    names, seen, sizes = list(removal.machines), removal.seen, removal.sizes()
+    names, identities, sizes = list(removal.machines), removal.identities, removal.sizes()
     limits = {name: new for name, pool in removal.pools.items() if (new := _autoscaling(pool, sizes[name], autoscaler))}
     if len(removal.pools) > 1 and limits:
         raise GuardError(
@@ -228,10 +228,10 @@ def shrink(
     steps = [
         *pod_start_steps(names, removal.pods),
         *step_for("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "disable"),
-        *step_for("nodes_cordoned", (name for name in names if name in seen)),
+        *step_for("nodes_cordoned", (name for name in names if name in identities)),
     ]
     for batch in (names[at : at + max_unavailable] for at in range(0, len(names), max_unavailable)):
-        steps += step_for("nodes_drained", (name for name in batch if name in seen))
+        steps += step_for("nodes_drained", (name for name in batch if name in identities))
         steps += step_for("pool_instances_removed", batch)
     steps += step_for("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "pin")
     return PoolPlan(
@@ -241,9 +241,9 @@ def shrink(
         steps=tuple(steps),
         warnings=(*removal.warnings, *_off_already(removal.pools.values(), autoscaler)),
         untouched=_UNTOUCHED,
-        leaves="workers",
+        removes_from="workers",
         drain=drain,
-        seen=dict(seen),
+        identities=dict(identities),
         pods=tuple(removal.pods),
         wants=Wants(
             pool=next(iter(limits), ""),
@@ -286,10 +286,10 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
 
 
 def delete(
-    cluster: str, pool: Pool, *, seen: Mapping[str, RecordedIdentity], pods: Sequence[Leaving], drain: Drain
+    cluster: str, pool: Pool, *, identities: Mapping[str, RecordedIdentity], pods: Sequence[Leaving], drain: Drain
 ) -> PoolPlan:
     """Return the plan that deletes ``pool``, after all of its Nodes are cordoned and drained."""
-    nodes = tuple(seen)
+    nodes = tuple(identities)
     units = [*(PoolUnit(name=name, what="node") for name in nodes), PoolUnit(name=pool.name, what="pool", id=pool.id)]
     return PoolPlan(
         change=DELETE,
@@ -304,9 +304,9 @@ def delete(
         ),
         untouched="all other pools",
         on_failure="undo-all",
-        leaves="workers",
+        removes_from="workers",
         drain=drain,
-        seen=dict(seen),
+        identities=dict(identities),
         pods=tuple(pods),
         wants=Wants(pool=pool.id, size=0, before=pool.target),
     )

@@ -102,7 +102,7 @@ def _plan_rest_of_deletion(session: CloudSession, plan: PoolPlan, drain: Drain) 
     remaining = (StepSpec(step="pool_deleted", hosts=(plan.hosts[-1].name,)),)
     units = tuple(host for host in plan.hosts if host.what == "pool")
     return plan.model_copy(
-        update={"hosts": units, "steps": remaining if pool else (), "seen": {}, "pods": (), "without_api": False}
+        update={"hosts": units, "steps": remaining if pool else (), "identities": {}, "pods": (), "without_api": False}
     )
 
 

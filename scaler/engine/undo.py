@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler import steps
 from scaler.errors import ScalerError
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def has_undo(begun: Sequence[str]) -> bool:
     """Return whether any of the ``begun`` steps has changes to undo."""
-    return not all(isinstance(steps.find(step), Irreversible) for step in begun)
+    return not all(isinstance(steps.find(step), NoUndo) for step in begun)
 
 
 def commit_reason(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str]) -> str:
@@ -30,7 +30,7 @@ def commit_reason(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str])
         why = steps.find(step).commits
         if why and step in completed:
             return why
-        if why and plan.leaves:
+        if why and plan.removes_from:
             return f"it may be done: {steps.find(step).title}; runs resume checks that and continues"
     return ""
 
@@ -41,7 +41,7 @@ def undo(context: RunContext, host: Subject, begun: Sequence[str], announce: Cal
     Returns the step that could not be undone and the reason; both are empty if all steps were undone.
     """
     for step in reversed(begun):
-        if not isinstance(steps.find(step), Irreversible):
+        if not isinstance(steps.find(step), NoUndo):
             announce(step)
         try:
             steps.find(step).undo(context, host)

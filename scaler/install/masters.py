@@ -261,7 +261,7 @@ class TemplateMasters(MasterInstaller):
 
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
         """Name the binaries."""
-        files = etcd_binaries(settings) if plan.makes == "etcd" else master_binaries(settings)
+        files = etcd_binaries(settings) if plan.adds_to == "etcd" else master_binaries(settings)
         names = ", ".join(f"{file.name} {file.version}" for file in files)
         return [
             f"Install {names}, with the host's own certificates, configuration and units.",

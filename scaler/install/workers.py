@@ -290,7 +290,7 @@ class TemplateNodes(NodeInstaller):
 
     def __init__(self, plan: Plan) -> None:
         # The values of the existing nodes; an inventory with other values has already been refused.
-        self._follows = plan.follows
+        self._follows = plan.inherited_variables
         # Only init leaves the profile to the playbook, which keeps that of a host that is set up already.
         self._profile = {} if plan.creates_cluster else {profiles.VARIABLE: profiles.LEGACY}
         # No kubelet's request is approved before all hosts are installed.

@@ -32,7 +32,7 @@ def blockers(cluster: str, job: str, control_plane: Collection[str]) -> list[Blo
     for run in (each for each in known.unfinished() if each.job != job):
         own, plan = known.busy_hosts(run), run.plan
         blocked = own | _pools(plan.to_json() if plan else {})
-        groups = {plan.makes, plan.leaves} if isinstance(plan, Plan) else set()
+        groups = {plan.adds_to, plan.removes_from} if isinstance(plan, Plan) else set()
         if groups & {"masters", "etcd"} or not own.isdisjoint(control_plane):
             blocked.update(control_plane)
         if own or not run.hosts:

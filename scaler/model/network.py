@@ -67,8 +67,8 @@ class Network(Value):
     adds. ``subnets`` maps nodes to the addresses with prefix length that they report. If ``tunnels`` is "across
     subnets", only nodes in different subnets use a tunnel. ``one_link`` means that all nodes must be in one subnet.
     ``reflectors`` are the BGP route reflectors, None if the nodes do not use any. ``refusals`` are the reasons to
-    refuse any join. ``works`` means that a join changes or verifies something in the network's own API, ``leaves_work``
-    that the removal of a node does.
+    refuse any join. ``needs_join_step`` means that a join changes or verifies something in the network's own API,
+    ``needs_leave_step`` that the removal of a node does.
     """
 
     way: str = ""
@@ -83,8 +83,8 @@ class Network(Value):
     reflectors: tuple[str, ...] | None = None
     warnings: tuple[str, ...] = ()
     refusals: tuple[str, ...] = ()
-    works: bool = False
-    leaves_work: bool = False
+    needs_join_step: bool = False
+    needs_leave_step: bool = False
 
 
 def network_driver(daemonset: str, pod_spec: Mapping[str, Any]) -> str:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-# The name of the profile in ``Plan.follows``, in the roles and in the templates.
+# The name of the profile in ``Plan.inherited_variables``, in the roles and in the templates.
 VARIABLE = "scaler_profile"
 CIS, LEGACY = "cis", "legacy"
 KUBELET_KUBECONFIGS = {CIS: "/var/lib/kubelet/kubeconfig", LEGACY: "/var/lib/kubelet/kubelet.kubeconfig"}

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
 
-from scaler.model.base import Value
+from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
@@ -120,12 +120,13 @@ class Reboots(Value):
 class ExistingNodes(Value):
     """What a joining node takes over from the existing nodes of the cluster.
 
-    ``follows`` are role variables (Ansible) and their values on the existing nodes. ``works`` means that the CNI needs
-    a step of its own: it keeps objects for each node in its own API, or has a check of its own.
+    ``inherited_variables`` are role variables (Ansible) and their values on the existing nodes. ``needs_join_step``
+    means that the CNI needs a step of its own: it keeps objects for each node in its own API, or has a check of its
+    own.
     """
 
-    follows: dict[str, str] = Field(default={})
-    works: bool = False
+    inherited_variables: dict[str, str] = Field(default={})
+    needs_join_step: bool = False
 
 
 class RecordedIdentity(Value):
@@ -142,14 +143,14 @@ class RecordedIdentity(Value):
     credentials: tuple[str, ...] = ()
 
 
-class AnyPlan(Value):
+class AnyPlan(AliasedValue):
     """What one run will do, in order, on hosts or in a cloud: the part that the engine, the journal and the output use.
 
     ``on_failure`` is what happens when a host fails: with ``isolate`` it is rolled back and the others continue, with
     ``undo`` all unfinished hosts are rolled back, except that those past a step which cannot be undone are finished,
     with ``undo-all`` all hosts are rolled back and the run ends, with ``stop`` the run ends without a rollback.
 
-    ``seen`` identifies the hosts that are removed, to verify that each is
+    ``identities`` identifies the hosts that are removed, to verify that each is
     still the same machine; ``pods`` are the pods that are moved or deleted with them. ``dead`` are those of ``hosts``
     that were verified to be permanently lost; no step ever contacts them. ``without_api`` marks a change that is made
     while no API server answers: it cannot hold a Lease. ``resumes`` and ``rolls_back`` name the earlier run that this
@@ -164,14 +165,14 @@ class AnyPlan(Value):
     warnings: tuple[str, ...] = ()
     untouched: str = ""
     on_failure: Literal["isolate", "undo", "undo-all", "stop"] = "isolate"
-    leaves: str = ""
+    removes_from: str = Field(default="", validation_alias="leaves", serialization_alias="leaves")
     joins: tuple[str, ...] = ()
     dead: tuple[str, ...] = ()
     without_api: bool = False
     drain: Drain | None = None
     resumes: str = ""
     rolls_back: str = ""
-    seen: dict[str, RecordedIdentity] = Field(default={})
+    identities: dict[str, RecordedIdentity] = Field(default={}, validation_alias="seen", serialization_alias="seen")
     pods: tuple[Leaving, ...] = ()
     allow_untested: bool = Field(default=False, exclude_if=lambda value: not value)
     # Whether `scaler runs rollback` can roll back a run of this kind of plan.
@@ -218,12 +219,12 @@ class AnyPlan(Value):
 class Plan(AnyPlan):
     """What one run will do to hosts.
 
-    ``makes`` is the group that hosts are added to, empty if they stay in their group. ``leaves`` is the group that
-    hosts are removed from. ``joins`` are the hosts that are added by a plan that also removes some, to replace one by
-    another. ``allow_even`` is the operator's option ``--allow-even``. ``follows`` are role variables that new nodes
-    take over from the existing ones. With ``to_standby`` the removed hosts return to standby, and keep what they need
-    for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks`` are put on
-    the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
+    ``adds_to`` is the group that hosts are added to, empty if they stay in their group. ``removes_from`` is the group
+    that hosts are removed from. ``joins`` are the hosts that are added by a plan that also removes some, to replace one
+    by another. ``allow_even`` is the operator's option ``--allow-even``. ``inherited_variables`` are role variables
+    that new nodes take over from the existing ones. With ``to_standby`` the removed hosts return to standby, and keep
+    what they need for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks``
+    are put on the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
     ``endpoint_moves`` are the changes of scaler's own settings that name a leaving master. ``balancer_files`` are the
     files of existing load balancers that are edited. ``candidates`` are the hosts that later runs of the same command
     may change. ``skipped`` are hosts that need a change and do not get it, with the reason; journals lack them.
@@ -231,19 +232,25 @@ class Plan(AnyPlan):
 
     hosts: tuple[Host, ...]
     present: tuple[NodeName, ...] = ()
-    makes: Literal["", "workers", "masters", "etcd"] = "workers"
-    leaves: Literal["", "workers", "masters", "etcd"] = ""
+    adds_to: Literal["", "workers", "masters", "etcd"] = Field(
+        default="workers", validation_alias="makes", serialization_alias="makes"
+    )
+    removes_from: Literal["", "workers", "masters", "etcd"] = Field(
+        default="", validation_alias="leaves", serialization_alias="leaves"
+    )
     joins: tuple[NodeName, ...] = ()
     dead: tuple[NodeName, ...] = ()
     allow_even: bool = False
-    follows: dict[str, str] = Field(default={})
+    inherited_variables: dict[str, str] = Field(default={}, validation_alias="follows", serialization_alias="follows")
     to_standby: bool = False
     sizing: Sizing | None = None
     marks: dict[NodeName, Marks] = Field(default={})
     from_model: FromModel | None = None
     from_master: FromMaster | None = None
     entries: NodeEntries | None = None
-    seen: dict[NodeName, RecordedIdentity] = Field(default={})
+    identities: dict[NodeName, RecordedIdentity] = Field(
+        default={}, validation_alias="seen", serialization_alias="seen"
+    )
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -272,18 +279,18 @@ class Plan(AnyPlan):
         address = str(self.host(name).address)
         if self.change in RESUMED_IN_PLACE:
             return (self.change, address)
-        if self.leaves and name not in self.joins:
-            return ("leaves", self.leaves, address, "dead" if name in self.dead else "living")
-        return ("joins", self.makes, address)
+        if self.removes_from and name not in self.joins:
+            return ("leaves", self.removes_from, address, "dead" if name in self.dead else "living")
+        return ("joins", self.adds_to, address)
 
     def keeps_in_place(self, name: str) -> bool:
         """Return whether the plan neither adds nor removes the host called ``name``."""
-        return not self.leaves and not self.makes and any(host.name == name for host in self.hosts)
+        return not self.removes_from and not self.adds_to and any(host.name == name for host in self.hosts)
 
     @property
     def joining(self) -> list[Host]:
         """Return the hosts that this plan adds."""
-        return [host for host in self.hosts if self.makes and (not self.leaves or host.name in self.joins)]
+        return [host for host in self.hosts if self.adds_to and (not self.removes_from or host.name in self.joins)]
 
     @property
     def leaving(self) -> list[Host]:
@@ -292,7 +299,7 @@ class Plan(AnyPlan):
 
     def removes(self, host: Host) -> bool:
         """Return whether this plan removes ``host``, which is one of its hosts."""
-        return bool(self.leaves) and host.name not in self.joins
+        return bool(self.removes_from) and host.name not in self.joins
 
     def reachable(self, hosts: Iterable[Host]) -> list[Host]:
         """Return those of ``hosts`` that may be contacted."""

@@ -12,7 +12,7 @@ from scaler.gateways.clock import difference
 from scaler.gateways.ssh import HostKeyError, on_each
 from scaler.model.roster import Roster
 from scaler.plan.recipes import repair
-from scaler.steps.context import Failures, Irreversible, RunContext, Step
+from scaler.steps.context import Failures, NoUndo, RunContext, Step
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Sequence
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.preflight import Finding
 
-__all__ = ["Failures", "Irreversible", "Step", "StepContext"]
+__all__ = ["Failures", "NoUndo", "Step", "StepContext"]
 
 # How often a playbook runs on a host that is lost: one that is shutting down may respond once more and be lost again.
 PLAYS = 3
@@ -140,7 +140,7 @@ class StepContext(RunContext):
 
     def is_master(self, host: Host) -> bool:
         """Return whether ``host`` is a master, or becomes one by this plan."""
-        joins = self.plan.makes == "masters" and any(host.name == other.name for other in self.plan.hosts)
+        joins = self.plan.adds_to == "masters" and any(host.name == other.name for other in self.plan.hosts)
         return joins or any(host.name == master.name for master in self.cluster.masters)
 
 

@@ -140,7 +140,7 @@ class Step(Protocol):
         """Undo on ``host`` what ``apply`` did, and nothing else; raises ScalerError if that is not possible."""
 
 
-class Irreversible:
+class NoUndo:
     """Provide ``undo`` for a step with nothing to undo; set ``commits`` if earlier steps are not undone after it."""
 
     commits = ""

@@ -61,12 +61,12 @@ def other_owner(identity: HostIdentity, host: Host, cluster: str) -> str:
 
 def recorded_identity(plan: AnyPlan, name: str) -> RecordedIdentity:
     """Return what the plan recorded about ``name``."""
-    return plan.seen.get(name, RecordedIdentity())
+    return plan.identities.get(name, RecordedIdentity())
 
 
 def is_detached(workers: WorkerInstaller, plan: AnyPlan, name: str) -> bool:
     """Return whether another installer set up the leaving node ``name``, so that it is detached."""
-    return plan.leaves in workers.detached_groups and not recorded_identity(plan, name).receipt
+    return plan.removes_from in workers.detached_groups and not recorded_identity(plan, name).receipt
 
 
 def is_same(plan: AnyPlan, node: Node) -> bool:

@@ -53,7 +53,7 @@ class Controller(Runner):
 def compete(name: str, kubeconfig: Path, directory: Path, barrier: Barrier, rounds: int) -> None:
     os.environ["SCALER_STATE_DIR"] = str(directory / name)
     seen = {node.name: RecordedIdentity(uid=node.metadata.uid) for node in nodes(Kube.connect(kubeconfig))}
-    plan = context.plan(context.hosts("n1"), "nodes_cordoned", "nodes_cordoned", makes="", seen=seen)
+    plan = context.plan(context.hosts("n1"), "nodes_cordoned", "nodes_cordoned", adds_to="", identities=seen)
     for number in range(rounds):
         controller = Controller(kubeconfig, directory / f"{number}.log")
         barrier.wait()

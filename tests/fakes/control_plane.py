@@ -167,9 +167,9 @@ class FakeControlPlane:
             more["vip"] = "10.0.0.100"
         groups = {"masters": old, "etcd": own, "loadbalancers": lbs, "workers": slaves, "standby": self.new}
         self.fakes = context.Fakes(directory, self.new, **groups, **more)
-        self.makes = becomes or ("etcd" if etcd else "masters")
+        self.adds_to = becomes or ("etcd" if etcd else "masters")
         self.context = self.fakes.context
-        planned_with = {"makes": self.makes, "follows": {profiles.VARIABLE: profiles.CIS}}
+        planned_with = {"adds_to": self.adds_to, "inherited_variables": {profiles.VARIABLE: profiles.CIS}}
         self.context.plan = self.context.plan.model_copy(update=planned_with)
         self.etcd = self.fakes.etcd = self.context.etcd = FakeEtcd(
             [FakeMember(n + 1, f"https://{h.address}:2380", h.name) for n, h in enumerate(own)]
@@ -345,7 +345,7 @@ class FakeControlPlane:
         }
         for path, file in {**variables["kube_apiserver_files"], **variables["etcd_files"]}.items():
             machine.files[path] = Path(file).read_text(encoding="utf-8")
-        master = "etcd_wanted" in variables and variables.get("kube_apiserver_pki") and self.makes == "masters"
+        master = "etcd_wanted" in variables and variables.get("kube_apiserver_pki") and self.adds_to == "masters"
         if variables["etcd_wanted"]:
             self._copy(machine, "etcd_pki", Path(variables["etcd_pki"]))
             initial = variables.get("etcd_initial_cluster", f"{host.name}=https://{host.address}:2380")

@@ -57,7 +57,13 @@ def leaving(directory: Path, *names: str, drain: Drain | None = None, **more: An
     nodes = fakes.kube.of("Node")
     seen = {n: RecordedIdentity(uid=nodes[n]["metadata"]["uid"], machine_id=f"machine-{n}") for n in names}
     out = [each for each in chosen if each.name in names]
-    fields = {"change": "remove-node", "leaves": "workers", "drain": drain or Drain(timeout=30), "seen": seen, **more}
+    fields = {
+        "change": "remove-node",
+        "removes_from": "workers",
+        "drain": drain or Drain(timeout=30),
+        "identities": seen,
+        **more,
+    }
     fakes.hosts = tuple(out)
     fakes.context.plan = context.plan(out, **fields)
     return fakes

@@ -97,7 +97,7 @@ class WholeCluster(CertifiedCluster):
 
     def _issue(self, host: Host, *, etcd_only: bool = False) -> dict[str, bytes]:
         """Issue the credentials once for all tests, since that takes longer than most commands."""
-        key = host.name, etcd_only, self.makes, (self.settings.pki_dir / "ca.crt").read_bytes()
+        key = host.name, etcd_only, self.adds_to, (self.settings.pki_dir / "ca.crt").read_bytes()
         if key not in _ISSUED:
             _ISSUED[key] = super()._issue(host, etcd_only=etcd_only)
         return _ISSUED[key]

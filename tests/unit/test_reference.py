@@ -18,7 +18,7 @@ from scaler.cloud import providers
 from scaler.discovery import find_modules
 from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 from scaler.verify import checks as verify_checks
 
 if TYPE_CHECKING:
@@ -109,7 +109,7 @@ def test_every_step_has_its_heading_and_undo() -> None:
 def test_a_step_that_can_be_rolled_back_says_so() -> None:
     sections = _sections("steps.md")
     nothing = {name for name in set(steps.MODULES) if "\nUndo: none." in sections[f"`{name}`"]}
-    assert nothing == {name for name in set(steps.MODULES) if isinstance(steps.find(name), Irreversible)}
+    assert nothing == {name for name in set(steps.MODULES) if isinstance(steps.find(name), NoUndo)}
 
 
 @pytest.mark.parametrize("name", sorted(PREFLIGHT))

@@ -133,7 +133,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     plan = add_etcd.plan(
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
     )
-    plan = plan.model_copy(update={"follows": snapshot.existing.follows})
+    plan = plan.model_copy(update={"inherited_variables": snapshot.existing.inherited_variables})
     return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 

@@ -138,7 +138,7 @@ def _inspect_cluster(
     session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     running = parity.RunningHosts(session, becomes, lost)
     dead = tuple(host.name for host in lost)
-    context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), makes=becomes, dead=dead)
+    context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), adds_to=becomes, dead=dead)
     with balancer_checks.as_preflight_error():
         # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
         table = membership.inspect(context, everywhere=not cluster.own_etcd, configured=True)

@@ -50,7 +50,7 @@ def inspect(context: StepContext) -> list[str]:
     plan, cluster = context.plan, context.cluster
     with as_preflight_error():
         stale = host_list(_with_stale_backends(context))
-    for host in plan.reachable(plan.leaving if plan.leaves == "masters" else ()):
+    for host in plan.reachable(plan.leaving if plan.removes_from == "masters" else ()):
         if why := why_vip_stays(context, host):
             raise GuardError(
                 f"{host.name} cannot be removed: {why}", hint="start another load balancer first; nothing was changed"

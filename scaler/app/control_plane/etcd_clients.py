@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def add_to_plan(session: Session, plan: Plan) -> Plan:
     """Return ``plan`` with the update, if it changes or repairs the members of an etcd that the network uses."""
-    cluster, group = session.cluster, plan.leaves or plan.makes
+    cluster, group = session.cluster, plan.removes_from or plan.adds_to
     if plan.without_api or (group and plan.empty) or (group == "masters" and not cluster.own_etcd):
         return plan
     found = cni.driver_for(cluster.settings.cni).etcd_list(networks.clients(session, plan.joining))

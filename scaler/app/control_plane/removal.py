@@ -125,10 +125,10 @@ def inspect(
             voting_members=len(etcd.voting_members) + len(new),
             dead=dead,
             absent=absent,
-            seen=seen,
+            identities=seen,
             pods=drained.pods,
             warnings=(*warnings, *drained.warnings, *_lost_host_warnings(session, hosts if dead else (), group)),
-            network=network.leaves_work,
+            network=network.needs_leave_step,
             entries=session.installer.workers.entries_to_remove(cluster, state, hosts) if group == "masters" else None,
             endpoint_moves=moves,
         )
@@ -159,7 +159,7 @@ def _without_api(session: Session, etcd: EtcdState, hosts: Sequence[Host], group
         voting=frozenset(seen),
         voting_members=len(etcd.voting_members),
         dead=True,
-        seen=seen,
+        identities=seen,
         warnings=(warning, *_lost_host_warnings(session, hosts, group)),
         api=False,
     )
@@ -247,7 +247,7 @@ def _members_must_be_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
 
 def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> MembershipTable:
     names = tuple(host.name for host in hosts) if dead else ()
-    context = session.context_for_planning(REMOVE_COMMANDS[group], hosts, makes=group, dead=names)
+    context = session.context_for_planning(REMOVE_COMMANDS[group], hosts, adds_to=group, dead=names)
     with balancer_checks.as_preflight_error():
         return membership.inspect(context, everywhere=False, configured=True)
 

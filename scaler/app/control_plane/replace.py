@@ -48,7 +48,11 @@ def prepare(
     except (GuardError, PreflightError) as e:
         # No master is added beside one that is unhealthy, but that one can be removed.
         unhealthy = isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY
-        if leaving and not dead and (unhealthy or (cluster.settings.masters_are_nodes and not removed.seen[old].uid)):
+        if (
+            leaving
+            and not dead
+            and (unhealthy or (cluster.settings.masters_are_nodes and not removed.identities[old].uid))
+        ):
             e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
         raise
     plan = replace_master.plan(cluster, removed, added)

@@ -126,7 +126,7 @@ def next_plan(
         hosts=(),
         steps=(),
         warnings=tuple(triage.lines),
-        makes="",
+        adds_to="",
         skipped={name: f"it is {why}" for name, why in triage.skipped.items()},
     )
 
@@ -228,8 +228,8 @@ def _plan(
         steps=together([host.name], *steps),
         warnings=(f"{host.name} is not Ready ({node.why_not_ready}){cut}; {then}",),
         on_failure="stop",
-        makes="",
-        seen={host.name: RecordedIdentity(uid=node.metadata.uid, machine_id=node.status.info.machine_id)},
+        adds_to="",
+        identities={host.name: RecordedIdentity(uid=node.metadata.uid, machine_id=node.status.info.machine_id)},
         reboot=None if again else Reboots(boot_timeout=how.boot_timeout, boot_ids=old, by_power=not answers),
     )
 

@@ -125,9 +125,11 @@ def _plan(
         present=tuple(host.name for host in wanted if host.name in done),
         warnings=tuple(dict.fromkeys((*found.warnings, *(text for result in forecasts for text in result.warnings)))),
         on_failure="undo",
-        makes="",
+        adds_to="",
         drain=drain,
-        seen={n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()},
+        identities={
+            n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()
+        },
         pods=tuple(pods),
         reboot=how,
         skipped=session.skipped_balancers,

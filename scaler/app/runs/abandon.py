@@ -53,7 +53,7 @@ def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
     plan: AnyPlan
     if isinstance(session, Session) and isinstance(intended, Plan):
         _must_leave_no_member(session, run, intended, busy)
-        plan = Plan(change=history.ABANDON, cluster=session.name, hosts=(), steps=(), makes="", resumes=run.name)
+        plan = Plan(change=history.ABANDON, cluster=session.name, hosts=(), steps=(), adds_to="", resumes=run.name)
         later = {name: _still_needed(session.cluster, intended, intended.host(name)) for name in busy}
     else:
         plan = PoolPlan(
@@ -83,10 +83,13 @@ def abandon(session: Runner, prepared: Abandonment, observers: Iterable[Observer
 def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collection[str]) -> None:
     """Refuse to forget an etcd member that the inventory lacks: only the journal knows its host."""
     listed = {host.name for host in session.cluster.etcd}
-    new = [host for host in plan.joining if plan.makes != "workers" and host.name in busy and host.name not in listed]
+    new = [host for host in plan.joining if plan.adds_to != "workers" and host.name in busy and host.name not in listed]
     for member in session.etcd.members() if new else ():
         for host in (host for host in new if peer_url(host) in member.peer_urls):
-            group, remove = session.cluster.group_name(plan.makes), f"scaler {REMOVE_COMMANDS[plan.makes]} {host.name}"
+            group, remove = (
+                session.cluster.group_name(plan.adds_to),
+                f"scaler {REMOVE_COMMANDS[plan.adds_to]} {host.name}",
+            )
             lost = f"; if the host is lost, put it under '{group}' in the inventory, then run: {remove} --dead"
             raise GuardError(
                 f"run {run.name} cannot be given up: {host.name} is a member of etcd, but not in the inventory",
@@ -105,7 +108,7 @@ def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> str:
         return f"if the host is lost: scaler replace-node {name} --dead"
     if plan.removes(host):
         dead = " --dead" if name in plan.dead else ""
-        return f"its removal is incomplete; to finish it: scaler {REMOVE_COMMANDS[plan.leaves]} {name}{dead}"
+        return f"its removal is incomplete; to finish it: scaler {REMOVE_COMMANDS[plan.removes_from]} {name}{dead}"
     given = name if name in cluster.hosts() else f"{host.connection.address} --name {name}"
-    command = "scaler init" if plan.creates_cluster else f"scaler {ADD_COMMANDS[plan.makes]} {given}"
+    command = "scaler init" if plan.creates_cluster else f"scaler {ADD_COMMANDS[plan.adds_to]} {given}"
     return f"its join is incomplete; to finish it: {command}"

@@ -44,8 +44,8 @@ class Committer:
         """Record the hosts whose groups were written."""
         self._run = event.run
         words = {
-            "inventory_written": f"add {{}} to {self._plan.makes}",
-            "inventory_pruned": f"remove {{}} from {self._plan.leaves}",
+            "inventory_written": f"add {{}} to {self._plan.adds_to}",
+            "inventory_pruned": f"remove {{}} from {self._plan.removes_from}",
         }
         if event.kind == "step-done" and event.step in words and event.hosts:
             self._changes.setdefault(words[event.step], []).extend(event.hosts)

@@ -118,7 +118,7 @@ def _with_last_steps(missing: Plan, intended: Plan, run: Run, hosts: Sequence[Ho
     update = {
         "steps": (*missing.steps, *last),
         "hosts": (*missing.hosts, *(host for host in hosts if host.name in owed)),
-        "makes": missing.makes or intended.makes,
+        "adds_to": missing.adds_to or intended.adds_to,
         "joins": (*missing.joins, *(name for name in intended.joins if name in owed)),
         "dead": (*missing.dead, *(name for name in intended.dead if name in owed)),
     }

@@ -112,8 +112,8 @@ def prepare(
         cluster=intended.cluster,
         hosts=tuple(hosts),
         steps=(),
-        makes=intended.makes,
-        leaves=intended.leaves,
+        adds_to=intended.adds_to,
+        removes_from=intended.removes_from,
         joins=intended.joins,
         dead=intended.dead,
         rolls_back=run.name,
@@ -151,13 +151,13 @@ def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> Step
 def _joins(context: StepContext, host: Host) -> bool:
     """Return whether the run adds ``host`` to the cluster, and does not remove it."""
     plan = context.plan
-    return plan.change not in RESUMED_IN_PLACE and (not plan.leaves or host.name in plan.joins)
+    return plan.change not in RESUMED_IN_PLACE and (not plan.removes_from or host.name in plan.joins)
 
 
 def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:
     """Return the hosts, with the reason, that belong to another run or that the cluster now depends on."""
     try:
-        found = _depended_on(context) if context.plan.makes in {"masters", "etcd"} else {}
+        found = _depended_on(context) if context.plan.adds_to in {"masters", "etcd"} else {}
         existing = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
     except ScalerError as e:
         raise PreflightError(
@@ -165,7 +165,7 @@ def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:
             hint=f"{e.hint or 'repair it first'}; nothing was changed",
         ) from e
     for host in hosts:
-        node = existing.get(host.name) if context.plan.makes != "etcd" else None
+        node = existing.get(host.name) if context.plan.adds_to != "etcd" else None
         why = (_not_ours(context, node) if node else "") or _other_claim(context, host)
         if why:
             found.setdefault(host.name, why)

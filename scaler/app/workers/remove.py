@@ -79,7 +79,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     plan = remove_node.plan(
         cluster,
         RequestedHosts(hosts, tuple(host.name for host in hosts) if dead else (), absent, off),
-        seen=seen,
+        identities=seen,
         pods=forecast.pods,
         drain=drain,
         max_unavailable=max_unavailable,
@@ -91,7 +91,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
             *(_lost_warning(host, readings.get(host.name)) for host in hosts if dead and host.name not in off),
             *route_warnings(entries, state, hosts),
         ],
-        network=network.leaves_work,
+        network=network.needs_leave_step,
         entries=entries,
     )
     marks = {} if dead else kept_marks.to_keep(cluster, state, hosts)

@@ -219,6 +219,6 @@ def _begun(session: Session, state: ClusterState) -> dict[str, Host]:
     for run in session.all_runs():
         joins = run.plan.joins if run.plan and run.change == replace_node.CHANGE else ()
         new |= {old: name for name in joins for old in run.hosts if old != name}
-        for name in run.finished if run.plan and run.plan.leaves else ():
+        for name in run.finished if run.plan and run.plan.removes_from else ():
             new.pop(name, None)
     return {old: known[name] for old, name in new.items() if name in known and state.node(name)}

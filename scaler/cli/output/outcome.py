@@ -26,8 +26,8 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
     return {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,
-        "added": [name for name in succeeded if plan.makes and (not plan.leaves or name in plan.joins)],
-        "removed": [name for name in succeeded if plan.leaves and name not in plan.joins],
+        "added": [name for name in succeeded if plan.adds_to and (not plan.removes_from or name in plan.joins)],
+        "removed": [name for name in succeeded if plan.removes_from and name not in plan.joins],
         "present": list(plan.present),
         "failed": {**refused, **(outcome.failed if outcome else {})},
         "left": outcome.left if outcome else {},

@@ -147,7 +147,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         certs_view.show_plan(plan, plan.renewal, _steps(plan, cluster) if verbose else None, others)
         return
     console, planned = out(), {host.name for host in plan.hosts}
-    state = "absent" if plan.leaves else "prefetched" if plan.change == "prefetch" else "there"
+    state = "absent" if plan.removes_from else "prefetched" if plan.change == "prefetch" else "there"
     reboots = plan.reboot if isinstance(plan, Plan) else None
     state = "rebooted" if reboots else state
     _print(["no host needs a reboot: nothing to do"] if reboots and plan.empty and not plan.present else [])
@@ -215,7 +215,7 @@ def _names(names: Iterable[str], *, verbose: bool = False) -> str:
 
 
 def _leaves(plan: AnyPlan, *names: str) -> bool:
-    return bool(plan.leaves) and set(plan.joins).isdisjoint(names)
+    return bool(plan.removes_from) and set(plan.joins).isdisjoint(names)
 
 
 def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Iterator[str]:
@@ -230,7 +230,7 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
         elif plan.sizing:
             pool = f" of pool {plan.sizing.pool}" if plan.sizing.pool else ""
             yield f"workers{pool} {plan.sizing.before} {arrow} {plan.sizing.before + len(joining) - len(leaving)}"
-        elif group := plan.leaves or plan.makes:
+        elif group := plan.removes_from or plan.adds_to:
             groups = {"workers": cluster.working(), "masters": cluster.masters, "etcd": cluster.etcd}
             # Without the API only etcd is changed.
             changed = ["etcd"] if plan.without_api else [group, *["etcd"] * (group == "masters" and cluster.own_etcd)]
@@ -385,7 +385,7 @@ def _words(plan: AnyPlan, phase: str, spec: StepSpec) -> str:
 
 def _adds_etcd(plan: AnyPlan) -> bool:
     """Return whether ``plan`` adds etcd members; its step for the load balancers changes no file."""
-    return isinstance(plan, Plan) and plan.makes == "etcd"
+    return isinstance(plan, Plan) and plan.adds_to == "etcd"
 
 
 def _count(number: int, noun: str) -> str:
@@ -426,7 +426,9 @@ def _control_plane_changes(
     elif "etcd_lists_rolled" in hosts_of or not restarted.isdisjoint(staying):
         yield balancers, "disable each master as a backend for its restart, then enable it"
     if "etcd_lists_rolled" in hosts_of:
-        changes_etcd = "etcd" in {plan.makes, plan.leaves} or (cluster.own_etcd and (plan.makes or plan.leaves))
+        changes_etcd = "etcd" in {plan.adds_to, plan.removes_from} or (
+            cluster.own_etcd and (plan.adds_to or plan.removes_from)
+        )
         times = f" ({count} times)" if (count := sum(s.step == "etcd_lists_rolled" for s in plan.steps)) > 1 else ""
         why = f"with the new --etcd-servers{times}" if changes_etcd else "if its --etcd-servers is wrong"
         yield staying, f"restart the API server {why}" + (", one at a time" if staying[1:] else "")
@@ -468,7 +470,7 @@ def _reset(plan: Plan, name: str, cluster: Cluster) -> str:
     if name in plan.dead:
         return "not contacted; its credentials stay valid, so keep it off the network or reinstall it"
     if is_detached(installer.choose(cluster.settings).workers, plan, name):
-        deleted = f"; delete {', '.join(paths)}" if (paths := plan.seen[name].credentials) else ""
+        deleted = f"; delete {', '.join(paths)}" if (paths := plan.identities[name].credentials) else ""
         return f"set up by another installer: stop Kubernetes' services and containers{deleted}; other files stay"
     return "reset: stop services and containers, delete scaler's files and data" + (
         "; binaries and images stay" if plan.to_standby else ""
@@ -483,7 +485,7 @@ def _rollback(plan: AnyPlan) -> Iterator[str]:
         last = next((step for step in own if steps.find(step).commits), "")
         before = own[: own.index(last)] if last else own
         # A new master or member that needs no files was promoted by an earlier run.
-        promoted = isinstance(plan, Plan) and not leaves and plan.makes in {"masters", "etcd"}
+        promoted = isinstance(plan, Plan) and not leaves and plan.adds_to in {"masters", "etcd"}
         promoted = promoted and "master_staged" not in own
         stops = plan.on_failure == "stop"
         if promoted or not has_undo(before) or (stops and not plan.can_roll_back):

@@ -56,7 +56,7 @@ def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str
     if plan.wants.replacement:
         return list(outcome.measures.get("added", ())), replacement_view.removed(plan, outcome)
     named = [host.name for host in plan.hosts if host.what != "pool" and host.name in outcome.succeeded]
-    if plan.leaves:
+    if plan.removes_from:
         return [], named
     return named + list(outcome.measures.get("added", ())), list(outcome.measures.get("removed", ()))
 

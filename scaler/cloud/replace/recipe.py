@@ -101,10 +101,10 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
         untouched="all other pools" if replacement.new else "all other nodes",
         # A node that cannot be drained stays cordoned: its replacement is there.
         on_failure="stop",
-        leaves="workers",
+        removes_from="workers",
         drain=options.drain,
         rolls_back=request.rolls_back,
-        seen=seen,
+        identities=seen,
         pods=work.drained.pods,
         wants=Wants(
             pool=pools[0].id,

@@ -9,7 +9,7 @@ from scaler.cloud.steps import base
 from scaler.errors import StillGoingError
 from scaler.gateways.kube import nodes
 from scaler.model.pools import Operation
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.steps.context import Failures
 
 
-class CloudMastersAdded(Irreversible):
+class CloudMastersAdded(NoUndo):
     """Ensure that the requested number of masters run, each with a Node that is Ready."""
 
     title = "Add masters"

@@ -15,7 +15,7 @@ from scaler.gateways.timeouts import Exact
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.plan import Drain
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _OWN_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.com", "google.com", "gke.io")
 
 
-class CapacityChecked(Irreversible):
+class CapacityChecked(NoUndo):
     """Ensure that enough new nodes take pods, and that the pods of the next old nodes fit elsewhere."""
 
     title = "Check the capacity"

@@ -16,7 +16,7 @@ from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES
 from scaler.gateways import kube
 from scaler.plan import zones
 from scaler.plan.pool_plan import NodesToVerify
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -38,7 +38,7 @@ def _own_machines(context: CloudContext, pool: Pool) -> list[Instance]:
     return [each for each in counted(context.cloud.instances(pool)) if each.state != "leaving"]
 
 
-class PoolGrown(Irreversible):
+class PoolGrown(NoUndo):
     """Ensure that the pool exists, has the size of this round or more, and that its new nodes are Ready."""
 
     title = "Add nodes"
@@ -78,7 +78,7 @@ class PoolGrown(Irreversible):
 GROW_POOL = PoolGrown()
 
 
-class ReplacementsVerified(Irreversible):
+class ReplacementsVerified(NoUndo):
     """Ensure that a pod passes every check on each new node, before an old one is drained."""
 
     title = "Run smoke tests"
@@ -102,7 +102,7 @@ class ReplacementsVerified(Irreversible):
 VERIFY_REPLACEMENTS = ReplacementsVerified()
 
 
-class PoolTrimmed(Irreversible):
+class PoolTrimmed(NoUndo):
     """Ensure that the pool has only as many new machines as it needs for its size from before."""
 
     title = "Remove surplus nodes"

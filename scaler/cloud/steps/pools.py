@@ -10,7 +10,7 @@ from scaler.cloud.steps.discard import drain_new_nodes
 from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
 from scaler.gateways import kube
 from scaler.model.pools import Autoscaling, Operation
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.steps.context import Failures
 
 
-class PoolCreated(Irreversible):
+class PoolCreated(NoUndo):
     """Ensure that a pool of that name exists."""
 
     title = "Create the node pool"
@@ -125,7 +125,7 @@ def _must_be_drained(context: CloudContext, pool: Pool, instances: Sequence[Inst
 DELETE_POOL = PoolDeleted()
 
 
-class PoolAutoscalingSet(Irreversible):
+class PoolAutoscalingSet(NoUndo):
     """Ensure that the pool has the wanted min and max size, and that its autoscaler is on or off as planned."""
 
     title = "Set autoscaling limits"
@@ -151,7 +151,7 @@ class PoolAutoscalingSet(Irreversible):
             raise ScalerError("the plan has no autoscaling limits")
         pool = base.pool_of_plan(context)
         wanted = wants.autoscaling
-        if context.plan.leaves and wanted.on:
+        if context.plan.removes_from and wanted.on:
             # Some machines may have stayed, or joined. Pin the present size: a lower max would terminate machines.
             wanted = Autoscaling(on=True, min=pool.target, max=pool.target)
         self.set_limits(context, pool, wanted)

@@ -9,7 +9,7 @@ from scaler.cloud.steps import base
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.errors import CloudError, ScalerError, StillGoingError
 from scaler.gateways import kube
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ def growing_pool(context: CloudContext) -> Pool:
     return pool
 
 
-class PoolsIdle(Irreversible):
+class PoolsIdle(NoUndo):
     """Ensure that the cloud has ended what an earlier run requested."""
 
     title = "Wait for the cloud"
@@ -68,7 +68,7 @@ class PoolsIdle(Irreversible):
 WAIT_FOR_POOLS = PoolsIdle()
 
 
-class PoolLimitsLifted(Irreversible):
+class PoolLimitsLifted(NoUndo):
     """Ensure that neither the cloud's autoscaler nor min and max interfere with the replacement."""
 
     title = "Suspend autoscaling"
@@ -93,7 +93,7 @@ class PoolLimitsLifted(Irreversible):
 LIFT_LIMITS = PoolLimitsLifted()
 
 
-class PoolLimitsRestored(Irreversible):
+class PoolLimitsRestored(NoUndo):
     """Ensure that the pool that stays has the limits and the autoscaler from before the replacement."""
 
     title = "Restore autoscaling"
@@ -119,7 +119,7 @@ class PoolLimitsRestored(Irreversible):
 RESTORE_LIMITS = PoolLimitsRestored()
 
 
-class PoolNodesUncordoned(Irreversible):
+class PoolNodesUncordoned(NoUndo):
     """Ensure that the nodes that stay after all are schedulable again."""
 
     title = "Uncordon nodes"

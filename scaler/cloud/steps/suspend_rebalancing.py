@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.providers import Rebalancing
 from scaler.errors import CredentialsError
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from scaler.steps.context import Failures
 
 
-class PoolRebalancingSuspended(Irreversible):
+class PoolRebalancingSuspended(NoUndo):
     """Ensure that the pools which lose machines are not rebalanced during the run.
 
     It has no ``undo``, since the other hosts of a run continue after one is rolled back: the context resumes

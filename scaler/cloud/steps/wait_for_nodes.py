@@ -9,7 +9,7 @@ from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
 from scaler.errors import PartialError, StillGoingError
 from scaler.gateways import kube
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.steps.context import Failures
 
 
-class PoolNodesReady(Irreversible):
+class PoolNodesReady(NoUndo):
     """Ensure that the requested number of the pool's machines run, each with a Node that is Ready."""
 
     title = "Wait for nodes"

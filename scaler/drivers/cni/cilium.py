@@ -64,7 +64,7 @@ class Cilium(Plain):
             warnings=()
             if kernel
             else ("Cilium's version is not in its image's tag: the kernel that it needs is not known",),
-            works=True,
+            needs_join_step=True,
         )
 
     def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:

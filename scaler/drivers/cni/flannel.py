@@ -62,7 +62,7 @@ class Flannel(Plain):
             tunnels=_tunnels(conf),
             one_link=conf.backend == "host-gw",
             refusals=refusals,
-            works=True,
+            needs_join_step=True,
         )
 
     def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:

@@ -62,7 +62,7 @@ class Routed(Plain):
             one_link=True,
             reflectors=None if mesh else names,
             warnings=reflectors.mesh_warning(len(names)) if mesh else (),
-            works=True,
+            needs_join_step=True,
         )
 
     def violations(

@@ -49,6 +49,6 @@ def plan(
         untouched="workers, the files of load balancers; the existing members of etcd are never restarted",
         on_failure="undo",
         allow_even=allow_even,
-        makes="etcd",
+        adds_to="etcd",
         from_master=build.source,
     )

@@ -125,7 +125,7 @@ def plan(  # noqa: PLR0913 - all but four are named
     joined = {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
     no_nodes = [host.name for host in changing if add_node.node_state(host, cluster, state) not in joined]
     workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
-    steps = _runbook(build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.works)
+    steps = _runbook(build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.needs_join_step)
     return Plan(
         change="add-master",
         cluster=cluster.name,
@@ -136,8 +136,8 @@ def plan(  # noqa: PLR0913 - all but four are named
         untouched=build.untouched or f"{workers}; the existing members of etcd are never restarted",
         on_failure="undo",
         allow_even=allow_even,
-        makes="masters",
-        follows=existing.follows,
+        adds_to="masters",
+        inherited_variables=existing.inherited_variables,
         from_master=build.source,
         from_model=build.node_source,
         entries=build.entries,

@@ -129,7 +129,7 @@ def plan(
     changing = tuple(sorted({*joining, *unlisted}, key=list(by_name).index))
     specs = (
         StepSpec(step=name, hosts=changing if name in _FOR_NODES_TOO else tuple(joining))
-        for name in (*node_steps(build, network=existing.works), "inventory_written")
+        for name in (*node_steps(build, network=existing.needs_join_step), "inventory_written")
     )
     booting = [name for name in joining if name in to_boot]
     boot = (*together(booting, "hosts_powered_on"), *together(joining if booting else (), "preflight_passed"))
@@ -142,7 +142,7 @@ def plan(
         present=tuple(name for name, host_state in host_states.items() if host_state is NodeState.PRESENT),
         warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, [by_name[name] for name in unlisted])),
         untouched=(build.entries.untouched if build.entries else "") or unchanged,
-        follows=existing.follows,
+        inherited_variables=existing.inherited_variables,
         from_model=build.source,
         entries=build.entries,
     )

@@ -54,7 +54,7 @@ def add_to(plan: Plan, found: EtcdList, staying: Sequence[str], joining: Sequenc
 def _steps(plan: Plan, *, works: bool) -> tuple[StepSpec, ...]:
     """Return the steps with one update; with two, unless the network ``works`` without the lost member."""
     steps, last = list(plan.steps), {spec.step: at for at, spec in enumerate(plan.steps)}
-    if not plan.makes and not plan.leaves:
+    if not plan.adds_to and not plan.removes_from:
         return (*steps, StepSpec(step=STEP, hosts=plan.present))
     if plan.joining or not plan.dead:
         # All new members vote by then, and no running member has left.

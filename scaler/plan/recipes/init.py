@@ -49,6 +49,6 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
         warnings=() if cluster.settings.coredns_image else (_NO_DNS,),
         untouched="no other host is contacted",
         on_failure="stop",
-        makes="masters",
+        adds_to="masters",
         without_api=True,
     )

@@ -25,5 +25,5 @@ def plan(cluster: Cluster, hosts: Sequence[Host], *, present: Iterable[str], war
         present=tuple(present),
         warnings=tuple(warnings),
         untouched="the cluster: nothing joins, and no unit is started or stopped",
-        makes="",
+        adds_to="",
     )

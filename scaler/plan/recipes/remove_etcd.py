@@ -44,9 +44,9 @@ def plan(cluster: Cluster, removal: Removal, *, allow_even: bool) -> Plan:
         warnings=(*removal.warnings, *risks),
         untouched="workers, the files of load balancers; the members of etcd that stay are never restarted",
         on_failure="stop",
-        leaves="etcd",
+        removes_from="etcd",
         allow_even=allow_even,
         dead=names if removal.dead else (),
-        seen=dict(removal.seen),
+        identities=dict(removal.identities),
         without_api=not removal.api,
     )

@@ -36,7 +36,7 @@ class Removal(NamedTuple):
     voting_members: int
     dead: bool = False
     absent: tuple[str, ...] = ()
-    seen: Mapping[str, RecordedIdentity] = {}
+    identities: Mapping[str, RecordedIdentity] = {}
     pods: tuple[Leaving, ...] = ()
     warnings: tuple[str, ...] = ()
     network: bool = False
@@ -61,7 +61,7 @@ def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[
     voting = [name for name in names if own_etcd and name in removal.voting]
     # An earlier run, or an operator, has removed their members, which are never added again.
     former = [host.name for host in cluster.etcd if own_etcd and host.name in names and host.name not in voting]
-    nodes = [name for name in names if name not in removal.seen or removal.seen[name].uid]
+    nodes = [name for name in names if name not in removal.identities or removal.identities[name].uid]
     endpoints = [name for name in names if any(move.master == name for move in removal.endpoint_moves)]
     return (
         *pod_start_steps(names, removal.pods),
@@ -109,11 +109,11 @@ def plan(cluster: Cluster, removal: Removal, *, drain: Drain, allow_even: bool) 
         warnings=(*removal.warnings, *risks),
         untouched=_untouched(cluster, removal),
         on_failure="stop" if removal.dead else "undo",
-        leaves="masters",
+        removes_from="masters",
         dead=tuple(host.name for host in removal.hosts) if removal.dead else (),
         drain=drain,
         allow_even=allow_even,
-        seen=dict(removal.seen),
+        identities=dict(removal.identities),
         pods=removal.pods,
         without_api=not removal.api,
         endpoint_moves=removal.endpoint_moves,

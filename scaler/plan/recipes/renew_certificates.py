@@ -57,7 +57,7 @@ def plan(
         cluster=cluster.name,
         hosts=planned,
         steps=steps,
-        makes="",
+        adds_to="",
         on_failure="stop",
         without_api=without_api and bool(steps),
         warnings=tuple(warnings),

@@ -80,5 +80,5 @@ def plan(
         warnings=(*repairs[:_SHOWN], *more, *later),
         untouched="etcd, and the load balancers and API servers whose lists are complete",
         on_failure="stop",
-        makes="",
+        adds_to="",
     )

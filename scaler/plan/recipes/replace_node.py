@@ -13,7 +13,9 @@ CHANGE = "replace-node"
 def plan(addition: Plan, removal: Plan) -> Plan:
     """Return both plans as one; either may be empty."""
     joined = [f"{name} has joined already, in an earlier run of this replacement" for name in addition.present]
-    of_removal = {name: getattr(removal, name) for name in ("leaves", "dead", "drain", "seen", "pods", "to_standby")}
+    of_removal = {
+        name: getattr(removal, name) for name in ("removes_from", "dead", "drain", "identities", "pods", "to_standby")
+    }
     return addition.model_copy(
         update={
             **of_removal,

@@ -9,7 +9,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import limit_text
 from scaler.plan.quorum import quorum
-from scaler.steps.base import Irreversible, failures_on, without
+from scaler.steps.base import NoUndo, failures_on, without
 from scaler.steps.certs import files
 from scaler.steps.certs.services import APISERVER, ETCD, Restarts
 from scaler.steps.control_plane.api_servers import is_ready, must_be_ready
@@ -121,7 +121,7 @@ def _restart_member(context: StepContext, host: Host, restarts: Restarts, health
         raise StepError(f"{host.name}: etcd is not healthy {limit_text(ETCD_SECONDS)} after its restart: {why}")
 
 
-class RecoverControlPlane(Irreversible):
+class RecoverControlPlane(NoUndo):
     """Ensure that the masters and members whose certificates have expired serve again; ready ones keep running."""
 
     title = "Recover the control plane"
@@ -161,7 +161,7 @@ class RecoverControlPlane(Irreversible):
         return failures | failures_on(masters, restart_master)
 
 
-class TakeLease(Irreversible):
+class TakeLease(NoUndo):
     """Ensure that the API answers, and that the run holds the cluster's Lease from now on."""
 
     title = "Wait for the API and take the Lease"

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import on_each
-from scaler.steps.base import Irreversible, without
+from scaler.steps.base import NoUndo, without
 from scaler.steps.certs import files
 from scaler.steps.certs.services import Restarts
 
@@ -92,7 +92,7 @@ def _on_reachable(context: StepContext, hosts: Sequence[Host], work: Callable[[H
     return failures
 
 
-class DeletePrevious(Irreversible):
+class DeletePrevious(NoUndo):
     """Ensure that no host keeps the certificates that were replaced."""
 
     title = "Delete the previous certificates"

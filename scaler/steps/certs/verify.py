@@ -11,7 +11,7 @@ from scaler.gateways.kube import ForbiddenError, resources
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
 from scaler.pki import approval
-from scaler.steps.base import Irreversible, without
+from scaler.steps.base import NoUndo, without
 from scaler.steps.workers.smoke_tests import clean_up, describe_namespace
 from scaler.verify import checks
 from scaler.verify.checks import ClusterFeatures
@@ -32,7 +32,7 @@ _TRIED = 3
 _NO_IMAGE = {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull"}
 
 
-class VerifyRenewal(Irreversible):
+class VerifyRenewal(NoUndo):
     """Ensure that the API servers reach a renewed kubelet, and that a pod starts there and gives its logs."""
 
     title = "Start a pod and read its logs"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class DeferRest(Irreversible):
+class DeferRest(NoUndo):
     """End the run as incomplete, because only etcd has removed the host so far."""
 
     title = "Defer remaining steps until the API is reachable"

@@ -8,7 +8,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import etcd_binaries, master_binaries
 from scaler.install.workers import roles_of
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from scaler.steps.control_plane.place_files import install_hosts
 from scaler.steps.etcd.health import client_url
 
@@ -23,7 +23,7 @@ PLAYBOOK = "master_install.yml"
 SECONDS = 60.0
 
 
-class InstallEtcd(Irreversible):
+class InstallEtcd(NoUndo):
     """Ensure that etcd runs on its own host."""
 
     title = "Install etcd on its own host"
@@ -42,7 +42,7 @@ class InstallEtcd(Irreversible):
 INSTALL_ETCD = InstallEtcd()
 
 
-class InstallMaster(Irreversible):
+class InstallMaster(NoUndo):
     """Ensure that etcd and the control plane run on the host."""
 
     title = "Install etcd and the control plane"
@@ -67,7 +67,7 @@ class InstallMaster(Irreversible):
 INSTALL_MASTER = InstallMaster()
 
 
-class WaitForApi(Irreversible):
+class WaitForApi(NoUndo):
     """Ensure that /readyz is ok through the load balancer."""
 
     title = "Wait for the API"

@@ -12,7 +12,7 @@ from scaler.gateways.kube.kubeconfig_export import pinned_environment
 from scaler.gateways.local import process
 from scaler.gateways.timeouts import Exact
 from scaler.plan.recipes.hooks import UNDO
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -52,7 +52,7 @@ class HooksBefore(_RunHooks):
         HooksAfter(UNDO[self.action]).apply(context, [host])
 
 
-class HooksAfter(_RunHooks, Irreversible):
+class HooksAfter(_RunHooks, NoUndo):
     """Run all hooks, and warn of those that fail."""
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -102,7 +102,7 @@ def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Ite
 def _request(context: StepContext, action: HookAction, host: Host) -> dict[str, object]:
     cluster, plan = context.cluster, context.plan
     roles = (group for group in ("masters", "etcd") if any(host.name == each.name for each in getattr(cluster, group)))
-    group: str = (plan.leaves if plan.removes(host) else plan.makes) or next(roles, "workers")
+    group: str = (plan.removes_from if plan.removes(host) else plan.adds_to) or next(roles, "workers")
     labels = cluster.carried_by(host, master=group != "workers").labels
     # A hook must also run while the API is down.
     with suppress(ScalerError):

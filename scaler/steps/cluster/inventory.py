@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import installer
 from scaler.drivers.installer.base import HostChange
 from scaler.gateways import inventory
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class WriteInventory(Irreversible):
+class WriteInventory(NoUndo):
     """Ensure that the inventory has the hosts in their group."""
 
     title = "Write the inventory"
@@ -25,11 +25,11 @@ class WriteInventory(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"Add the host to the group '{plan.makes}' of the inventory."]
+        return [f"Add the host to the group '{plan.adds_to}' of the inventory."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the file."""
-        cluster, group = context.cluster, context.plan.makes
+        cluster, group = context.cluster, context.plan.adds_to
         digest = _move(cluster, hosts, group, write=True)
         groups = {group, "etcd"} if group == "masters" and cluster.own_etcd else {group}
         if "etcd" in groups:
@@ -51,7 +51,7 @@ def check_additions(plan: Plan, cluster: Cluster) -> None:
     names = {name for spec in plan.steps if spec.step == "inventory_written" for name in spec.hosts}
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
-        _move(cluster, hosts, plan.makes, write=False)
+        _move(cluster, hosts, plan.adds_to, write=False)
 
 
 def _move(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
@@ -67,7 +67,7 @@ def _move(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -
 WRITE_INVENTORY = WriteInventory()
 
 
-class RemoveFromInventory(Irreversible):
+class RemoveFromInventory(NoUndo):
     """Ensure that the inventory does not list the hosts in the groups that they left."""
 
     title = "Remove hosts from the inventory"
@@ -77,7 +77,7 @@ class RemoveFromInventory(Irreversible):
         del settings
         if plan.dead:
             return ["Delete the host from the inventory."]
-        return [f"Move the host from '{plan.leaves}' to 'standby' in the inventory."]
+        return [f"Move the host from '{plan.removes_from}' to 'standby' in the inventory."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the file."""
@@ -109,9 +109,9 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
 
 def left_groups(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
     """Return the groups that the hosts of ``plan`` leave."""
-    if plan.leaves == "masters":
+    if plan.removes_from == "masters":
         return ("masters", *(("etcd",) if cluster.own_etcd else ()), "workers", "loadbalancers")
-    return (plan.leaves or "workers",)
+    return (plan.removes_from or "workers",)
 
 
 REMOVE_FROM_INVENTORY = RemoveFromInventory()

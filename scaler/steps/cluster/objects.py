@@ -14,7 +14,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import kubectl_binary
 from scaler.install.node_access import KUBELET_API_BINDING, allow_renewal, role_binding
 from scaler.install.workers import bootstrap_binding
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class CreateClusterObjects(Irreversible):
+class CreateClusterObjects(NoUndo):
     """Allow kubelets to request and renew certificates, and API servers to connect to kubelets."""
 
     title = "Create cluster-wide objects"
@@ -59,7 +59,7 @@ CREATE_CLUSTER_OBJECTS = CreateClusterObjects()
 KINDS_SECONDS = 60.0
 
 
-class InstallNetwork(Irreversible):
+class InstallNetwork(NoUndo):
     """Ensure that the objects of the inventory's ``network_manifests`` are in the API."""
 
     title = "Install the network"

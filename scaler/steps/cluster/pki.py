@@ -21,7 +21,7 @@ from scaler.pki.certificates import (
     new_service_account_key,
     public_key,
 )
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -44,7 +44,7 @@ def warnings(settings: Settings) -> Iterator[str]:
             )
 
 
-class CreatePki(Irreversible):
+class CreatePki(NoUndo):
     """Ensure that ``pki_dir`` has CAs, service-account keys and encryption key, and that an admin kubeconfig exists."""
 
     title = "Create the cluster's CAs"

@@ -9,7 +9,7 @@ from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import membership
-from scaler.steps.base import Irreversible, without
+from scaler.steps.base import NoUndo, without
 from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 
@@ -38,8 +38,8 @@ def inspect(
     by_url = {client_url(host): host.name for host in known}
     members = context.etcd.members()
     voting = {by_url.get(url, "") for m in members if not m.learner for url in m.client_urls[:1]}
-    new_etcd = [h for h in plan.hosts if h.name in voting] if plan.makes == "etcd" or cluster.own_etcd else []
-    new = [h for h in plan.hosts if h in context.masters] if plan.makes == "masters" else []
+    new_etcd = [h for h in plan.hosts if h.name in voting] if plan.adds_to == "etcd" or cluster.own_etcd else []
+    new = [h for h in plan.hosts if h in context.masters] if plan.adds_to == "masters" else []
     serving = [master for master in context.masters if master.name not in away]
     return membership.table(
         etcd=_without(away, [*cluster.etcd, *new_etcd]),
@@ -81,7 +81,7 @@ def _backends(
 SECONDS = 20.0
 
 
-class MembershipConsistent(Irreversible):
+class MembershipConsistent(NoUndo):
     """Ensure that control-plane membership is consistent, and that etcd has no learner."""
 
     title = "Verify control-plane membership"

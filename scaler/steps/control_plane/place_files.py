@@ -43,7 +43,7 @@ def install_hosts(
     member of a cluster starts with itself alone. If ``start_seconds`` is not 0, scaler waits for etcd's start for at
     most that many seconds; the start then continues by itself.
     """
-    joins: Group = group or ("etcd" if context.plan.makes == "etcd" else "masters")
+    joins: Group = group or ("etcd" if context.plan.adds_to == "etcd" else "masters")
     # The first host of a cluster has no other to be built after.
     installer = TemplateMasters() if first else context.installer.masters
     context.etcd_servers |= {name: tuple(urls) for name, urls in (etcd_servers or {}).items()}
@@ -90,7 +90,7 @@ def _common_variables(
     }
     if not first:
         variables |= {"etcd_initial_cluster": installation.initial_cluster, "etcd_initial_cluster_state": "existing"}
-        variables[profiles.VARIABLE] = context.plan.follows.get(profiles.VARIABLE, profiles.LEGACY)
+        variables[profiles.VARIABLE] = context.plan.inherited_variables.get(profiles.VARIABLE, profiles.LEGACY)
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds
     if run is not None:
@@ -108,7 +108,7 @@ def other_members(context: StepContext, host: Host) -> list[str]:
 
 def reset_host(context: StepContext, host: Host) -> None:
     """Stop the units of ``host`` and restore its previous state; raises StepError if that fails."""
-    group = context.plan.makes
+    group = context.plan.adds_to
     if failure := run_playbook(context, REMOVALS[group], group, [host], {host.name: {"scaler_rollback": True}}).get(
         host.name
     ):

@@ -61,11 +61,11 @@ class MasterStaged:
 
 
 def _gets_member(context: StepContext) -> bool:
-    return context.plan.makes == "etcd" or context.own_etcd
+    return context.plan.adds_to == "etcd" or context.own_etcd
 
 
 def _must_have_all_names(context: StepContext, host: Host) -> None:
-    group: Group = "etcd" if context.plan.makes == "etcd" else "masters"
+    group: Group = "etcd" if context.plan.adds_to == "etcd" else "masters"
     for path, required in context.installer.masters.required_names(context.cluster, host, group).items():
         result = context.ssh.run(host, ["cat", path])
         if result.status != 0:
@@ -87,7 +87,7 @@ def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host
     for each in members:
         if _gets_member(context):
             requests.append(https.Request(address=each.address, port=2380, path="/members", **tls(peer=True)))
-        if context.plan.makes == "masters":
+        if context.plan.adds_to == "masters":
             requests.append(https.Request(address=each.address, port=2379, path="/health", **tls(peer=False)))
     responses = https.send(context.ssh, host, requests)
     for request, response in zip(requests, responses, strict=True):

@@ -9,7 +9,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
 from scaler.gateways.timeouts import limit_text
 from scaler.install.masters import COMPONENTS
-from scaler.steps.base import Irreversible, failures_on, without
+from scaler.steps.base import NoUndo, failures_on, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 HEALTHY_SECONDS = 60.0
 
 
-class ControlPlaneStarted(Irreversible):
+class ControlPlaneStarted(NoUndo):
     """Ensure that the API server is ready, with the local etcd member first, and the controllers on it are healthy."""
 
     title = "Start the control plane"

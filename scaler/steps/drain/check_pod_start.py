@@ -9,7 +9,7 @@ from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import each_node, resources
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission
 from scaler.verify.namespace import NotAllowedError, RefusedError, ScratchNamespace
@@ -27,7 +27,7 @@ START_SECONDS = 60.0
 PODS = 3
 
 
-class CheckPodStart(Irreversible):
+class CheckPodStart(NoUndo):
     """Ensure that the cluster admits, schedules and starts a new pod on a node that stays."""
 
     title = "Check that pods start"

@@ -8,7 +8,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.install.installer import node_installer
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same, not_planned
 from scaler.steps.workers import kept_marks
 
@@ -56,7 +56,7 @@ class CordonNodes:
 CORDON_NODES = CordonNodes()
 
 
-class UncordonNodes(Irreversible):
+class UncordonNodes(NoUndo):
     """Ensure that the nodes are schedulable."""
 
     title = "Uncordon nodes"

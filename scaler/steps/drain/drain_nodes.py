@@ -25,7 +25,7 @@ from scaler.plan.drain import obstacles
 from scaler.plan.drain.annotations import pod_obstacles
 from scaler.plan.drain.fates import classify_pods, local_claims, stranded_claims
 from scaler.plan.plan import Drain, Plan
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 from scaler.steps.drain import replacements
 from scaler.steps.drain.order import Turns
 from scaler.steps.host_identity import is_same, not_planned
@@ -47,7 +47,7 @@ EVERY = 1.0
 _AT_ONCE = 8
 
 
-class DrainNodes(Irreversible):
+class DrainNodes(NoUndo):
     """Ensure that only pods that end with their node are left on the nodes, and that no other volume is attached."""
 
     title = "Drain nodes"

@@ -11,7 +11,7 @@ from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
 from scaler.plan import quorum
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
@@ -300,7 +300,7 @@ def data_difference(etcd: Etcd, state: EtcdState) -> str:
     return ""
 
 
-class WaitForEtcd(Irreversible):
+class WaitForEtcd(NoUndo):
     """Ensure that all voting members are healthy and in sync, with one leader, no alarm and no learner of others."""
 
     title = "Wait for etcd to be stable"

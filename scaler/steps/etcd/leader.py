@@ -15,7 +15,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text, scaled, scaled_int
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from scaler.steps.etcd.health import converge, peer_url
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ def _run_on_all(context: StepContext, hosts: Sequence[Host], script: str, name: 
     return "; ".join(f"{host}: {why}" for host, why in reasons.items())
 
 
-class MoveEtcdLeader(Irreversible):
+class MoveEtcdLeader(NoUndo):
     """Ensure that the leader is a healthy voting member that stays."""
 
     title = "Move etcd's leader"

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import converge, peer_url
 from scaler.steps.units import log_excerpt
@@ -151,7 +151,7 @@ def _add_learner(context: StepContext, url: str) -> Member:
 ADD_LEARNER = AddLearner()
 
 
-class StartLearner(Irreversible):
+class StartLearner(NoUndo):
     """Ensure that the member list has the member's name, which etcd gets from the member itself.
 
     The member answers only when it has caught up; the next step waits for that.

@@ -14,7 +14,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts.running import ETCD
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd import health
@@ -42,7 +42,7 @@ PROMOTE_SECONDS = 60.0
 WRITTEN = f"sed -n 's/^write_bytes: //p' /proc/$(systemctl show --property=MainPID {ETCD_UNIT} | cut -d= -f2)/io"
 
 
-class WaitForLearner(Irreversible):
+class WaitForLearner(NoUndo):
     """Ensure that the learner is close to the leader in three samples in a row.
 
     Close means at most a thousand entries behind, or one second of writes if that is more.
@@ -136,7 +136,7 @@ class _CatchUp:
 WAIT_FOR_LEARNER = WaitForLearner()
 
 
-class PromoteMember(Irreversible):
+class PromoteMember(NoUndo):
     """Ensure that the member list and the member itself report a voting member."""
 
     title = "Promote the learner"

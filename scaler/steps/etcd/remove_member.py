@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import quorum
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd.health import converge, peer_url, quorum_members, report_quorum, time_two_voters
 from scaler.steps.units import stop
@@ -101,7 +101,7 @@ def _lists(context: StepContext, voter: Member, url: str) -> bool:
 REMOVE_MEMBER = RemoveMember()
 
 
-class StopMember(Irreversible):
+class StopMember(NoUndo):
     """Ensure that etcd is stopped and disabled on the host.
 
     Only a later step deletes its data, and only because the member list no longer has the member.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class SnapshotSaved(Irreversible):
+class SnapshotSaved(NoUndo):
     """Ensure that this machine has a complete snapshot that is not older than the last known revision."""
 
     title = "Take a snapshot of etcd"

@@ -11,7 +11,7 @@ from scaler.drivers.lb import must_put
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.parallel import run_each
-from scaler.steps.base import Irreversible, without
+from scaler.steps.base import NoUndo, without
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import (
     clients,
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 BATCH = 0.1
 
 
-class ValidateLoadBalancers(Irreversible):
+class ValidateLoadBalancers(NoUndo):
     """Ensure that the program of each load balancer that serves accepts the configuration with the new master."""
 
     title = "Validate load balancer configurations"
@@ -66,7 +66,7 @@ class ValidateLoadBalancers(Irreversible):
 VALIDATE_LOAD_BALANCERS = ValidateLoadBalancers()
 
 
-class UpdateLoadBalancers(Irreversible):
+class UpdateLoadBalancers(NoUndo):
     """Ensure that all masters are backends of each load balancer, all up, and that the API answers through it."""
 
     title = "Update load balancer backends"
@@ -78,7 +78,7 @@ class UpdateLoadBalancers(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
-        if not context.plan.makes:
+        if not context.plan.adds_to:
             # A repair adds no host, so there is nothing to restore.
             set_backends(context, _outdated(context, context.masters), context.masters, [])
             return {}

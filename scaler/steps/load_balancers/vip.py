@@ -16,7 +16,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from scaler.steps.load_balancers.backends import must_answer, serving_balancers
 from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
 from scaler.steps.units import start, stop
@@ -216,7 +216,7 @@ def _must_have_moved(context: StepContext, host: Host) -> None:
 MOVE_VIP = MoveVip()
 
 
-class ReleaseVip(Irreversible):
+class ReleaseVip(NoUndo):
     """Ensure that the former holder no longer has the VIP, and that no load balancer forwards connections to it."""
 
     title = "Release the VIP"

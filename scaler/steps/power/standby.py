@@ -14,7 +14,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, is_away
 from scaler.gateways.timeouts import Exact
 from scaler.preflight import refusals, warnings_in
-from scaler.steps.base import Irreversible, failures_on, without
+from scaler.steps.base import NoUndo, failures_on, without
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -54,7 +54,7 @@ class PowerOnHosts:
                 POWER_OFF_HOSTS.apply(context, [host])
 
 
-class RunPreflight(Irreversible):
+class RunPreflight(NoUndo):
     """Ensure that the hosts pass preflight, which could not run on all of them before the plan."""
 
     title = "Run preflight"
@@ -75,7 +75,7 @@ class RunPreflight(Irreversible):
         return _unusable(context, refusals(helpful))
 
 
-class PowerOffHosts(Irreversible):
+class PowerOffHosts(NoUndo):
     """Ensure that the hosts on standby with ``standby_power: off`` are off; a failure is left for later."""
 
     title = "Shut down hosts"

@@ -18,7 +18,7 @@ from scaler.gateways.ssh import is_away
 from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.plan.plan import Reboots
 from scaler.plan.recipes.reboot import REPAIR, REPAIRED_ANNOTATION
-from scaler.steps.base import Irreversible, failures_on
+from scaler.steps.base import NoUndo, failures_on
 from scaler.steps.etcd.health import converge
 from scaler.steps.reboot.service import must_be_spared
 from scaler.steps.units import failing_units
@@ -105,7 +105,7 @@ class RunCommand:
 RUN_COMMAND = RunCommand()
 
 
-class RequestReboot(Irreversible):
+class RequestReboot(NoUndo):
     """Ensure that each host reboots once; the journal has its old boot ID before that."""
 
     title = "Reboot hosts"
@@ -161,7 +161,7 @@ def _reboot(context: StepContext, host: Host) -> None:
 REQUEST_REBOOT = RequestReboot()
 
 
-class WaitForBoot(Irreversible):
+class WaitForBoot(NoUndo):
     """Ensure that each host has another boot ID, and that its kubelet reports Ready with it."""
 
     title = "Wait for the hosts to boot"
@@ -207,7 +207,9 @@ def _wait(context: StepContext, host: Host) -> None:
         lost = f"; if it is lost: scaler replace-node {host.name} --dead" if is_worker else ""
         raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console" + lost)
     context.answered.add(host.name)
-    if host.name in context.plan.seen and (why := converge(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)):
+    if host.name in context.plan.identities and (
+        why := converge(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)
+    ):
         why = f"it has booted, and is not Ready after {limit_text(READY_SECONDS)}: {why}{failing_units(context, host)}"
         raise StepError(why, hint=f"see journalctl --boot -u kubelet on {host.name}")
 
@@ -215,7 +217,7 @@ def _wait(context: StepContext, host: Host) -> None:
 WAIT_FOR_BOOT = WaitForBoot()
 
 
-class FenceHosts(Irreversible):
+class FenceHosts(NoUndo):
     """Ensure that the BMC of each host reports it as off."""
 
     title = "Cut the power"

@@ -8,7 +8,7 @@ from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import Exact
 from scaler.plan.plan import Drain
-from scaler.steps.base import Irreversible, failures_on
+from scaler.steps.base import NoUndo, failures_on
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
 from scaler.steps.drain.evicted import forget_hint
 from scaler.steps.etcd.health import converge
@@ -44,7 +44,7 @@ class CordonForReboot(CordonNodes):
 CORDON_FOR_REBOOT = CordonForReboot()
 
 
-class UncordonAfterReboot(Irreversible):
+class UncordonAfterReboot(NoUndo):
     """Ensure that the nodes take pods again, and that pods which waited for them are Ready before the next drain."""
 
     title = "Uncordon nodes"

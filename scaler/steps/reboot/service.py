@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import GuardError, StepError
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import quorum
-from scaler.steps.base import Irreversible, without
+from scaler.steps.base import NoUndo, without
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.etcd.health import TIMEOUT_SECONDS, converge, peer_url, refuse_removal
 from scaler.steps.load_balancers import backends
@@ -86,7 +86,7 @@ class TakeOutOfService:
 TAKE_OUT_OF_SERVICE = TakeOutOfService()
 
 
-class PutInService(Irreversible):
+class PutInService(NoUndo):
     """Ensure that the host's member is healthy, that its API server is a backend, and that its load balancer serves."""
 
     title = "Put the host in service"

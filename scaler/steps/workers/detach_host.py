@@ -94,7 +94,7 @@ def prepare(context: StepContext, host: Host) -> Detached | None:
     leftovers = [
         *OF_WORKERS,
         *installed_paths,
-        *((*probe.OF_MEMBERS, *found.parts.stopped) if context.plan.leaves == "masters" else ()),
+        *((*probe.OF_MEMBERS, *found.parts.stopped) if context.plan.removes_from == "masters" else ()),
     ]
     if found.parts.control_plane:
         leftovers = [path for path in leftovers if path not in probe.OF_MEMBERS]

@@ -14,7 +14,7 @@ from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -125,7 +125,7 @@ class AddEntries:
         """Change all hosts in parallel; if an existing one fails, no new node would work."""
         entries = context.plan.entries or NodeEntries()
         # New masters get each other's names; an earlier run may have made some of them nodes.
-        masters = context.plan.joining if context.plan.makes == "masters" else []
+        masters = context.plan.joining if context.plan.adds_to == "masters" else []
         earlier = [each.name for each in masters if each not in hosts]
         shared = dict.fromkeys([*entries.hosts, *(node_line(each.name, each.address) for each in masters)])
         names_on, routes_on = (on and (*on, *earlier) for on in (entries.names_on, entries.routes_on))
@@ -149,7 +149,7 @@ class AddEntries:
 ADD_ENTRIES = AddEntries()
 
 
-class RemoveEntries(Irreversible):
+class RemoveEntries(NoUndo):
     """Ensure that no node routes a pod CIDR to a host that has left: the next node may get it."""
 
     title = "Remove host names and routes"

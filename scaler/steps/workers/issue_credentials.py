@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import resources
 from scaler.install.installer import node_installer
-from scaler.steps.context import Irreversible
+from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -29,7 +29,7 @@ class _Issue:
         return node_installer(context.plan).issue_credentials(context, hosts)
 
 
-class IssueCertificates(_Issue, Irreversible):
+class IssueCertificates(_Issue, NoUndo):
     """Ensure that the private directory of each host has its certificates and kubeconfigs."""
 
     title = "Issue certificates"

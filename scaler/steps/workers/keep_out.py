@@ -46,7 +46,7 @@ def _identify(context: StepContext, means: Means, host: Host) -> RemovedNode:
         return RemovedNode(name, None if other_duration else context.clock.now() + _DENIED_FOR)
     if name in plan.dead:
         return RemovedNode(name, machine=recorded_identity(plan, name).machine_id)
-    if not (means.fingerprints and plan.leaves):
+    if not (means.fingerprints and plan.removes_from):
         return RemovedNode(name)
     try:
         parts = node_parts.inspect(context.ssh, host)

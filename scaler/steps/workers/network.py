@@ -11,7 +11,7 @@ from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -86,7 +86,7 @@ class JoinNetwork:
 JOIN_NETWORK = JoinNetwork()
 
 
-class LeaveNetwork(Irreversible):
+class LeaveNetwork(NoUndo):
     """Ensure that the CNI has no objects for the nodes; report those that stay."""
 
     title = "Remove nodes from the CNI"

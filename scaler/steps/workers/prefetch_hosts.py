@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install import installer
-from scaler.steps.base import Irreversible, run_playbook
+from scaler.steps.base import NoUndo, run_playbook
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class PrefetchHosts(Irreversible):
+class PrefetchHosts(NoUndo):
     """Ensure that the host's cache has exactly the binaries and images of a worker of this cluster."""
 
     title = "Prefetch binaries and images"

@@ -9,7 +9,7 @@ from scaler.errors import StepError
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.plan.recipes import prepare_hosts
-from scaler.steps.base import Irreversible, failures_on
+from scaler.steps.base import NoUndo, failures_on
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -30,7 +30,7 @@ class _Result(Value):
     output: str = ""
 
 
-class PrepareHosts(Irreversible):
+class PrepareHosts(NoUndo):
     """Ensure that the hosts pass the preflight checks that asked for a preparation."""
 
     title = "Prepare hosts"

@@ -114,7 +114,7 @@ def _needs_cidr(plan: Plan, settings: Settings) -> bool:
 
 def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
     """Return what the Node carries: the installer's, what it had before standby, and the inventory's; the last wins."""
-    own = labels_and_taints(settings.pools, host.pool if plan.makes == "workers" else None, host.failure_domain)
+    own = labels_and_taints(settings.pools, host.pool if plan.adds_to == "workers" else None, host.failure_domain)
     given = {"labels": own.labels, "taints": [taint.model_dump() for taint in own.taints]}
     return node_installer(plan).marks | plan.marks.get(host.name, Marks()) | Marks.model_validate(given)
 

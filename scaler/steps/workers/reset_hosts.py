@@ -11,7 +11,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
 from scaler.install.workers import CACHE
-from scaler.steps.base import Irreversible, run_playbook
+from scaler.steps.base import NoUndo, run_playbook
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
 from scaler.steps.workers import detach_host
 from scaler.steps.workers.network import pod_networks
@@ -41,7 +41,7 @@ _HOLDS = {
 }
 
 
-class ResetHosts(Irreversible):
+class ResetHosts(NoUndo):
     """Ensure that nothing of the cluster is left on the hosts: no unit, container, mount, key or firewall rule."""
 
     title = "Reset hosts"
@@ -53,10 +53,10 @@ class ResetHosts(Irreversible):
         lines = list[str]()
         if len(foreign) < len(plan.hosts):
             lines += ["Verify that it is the same machine. Stop its units and containers, unmount, restore its files."]
-        if lines and plan.leaves == "workers":
+        if lines and plan.removes_from == "workers":
             kept = "its binaries and images" if plan.to_standby else "what was prefetched"
             lines.append(f"Keep {kept} in {CACHE}, so that it joins again in seconds; no key is kept.")
-        if lines and plan.leaves != "etcd":
+        if lines and plan.removes_from != "etcd":
             lines.append("Restore its sysctls. The runtime's images stay, and kernel modules until its next boot.")
         if foreign:
             lines += detach_host.describe(plan, foreign)
@@ -84,7 +84,7 @@ class ResetHosts(Irreversible):
         }
         for name, found in detached.items():
             variables[name]["scaler_detach"] = found.variables
-        for group in _RESET_AS[plan.leaves or "workers"]:
+        for group in _RESET_AS[plan.removes_from or "workers"]:
             left = [host for host in existing if host.name not in failures]
             left = _with_load_balancer(context, left) if group == "loadbalancers" else left
             results: dict[str, HostRun] = {}
@@ -96,7 +96,7 @@ class ResetHosts(Irreversible):
         for host in existing:
             if (data := _data_left(context)) and not recorded_identity(plan, host.name).receipt:
                 context.postpone(host.name, data)
-                if plan.leaves == "etcd" and host.name not in failures:
+                if plan.removes_from == "etcd" and host.name not in failures:
                     detach_host.report_member(context, host)
         return failures
 
@@ -109,7 +109,7 @@ def _with_load_balancer(context: StepContext, hosts: Sequence[Host]) -> list[Hos
 
 def _data_left(context: StepContext) -> str:
     """Return what the operator has to delete on a leaving host that scaler did not install."""
-    return "" if context.plan.leaves == "workers" else context.installer.masters.data_left
+    return "" if context.plan.removes_from == "workers" else context.installer.masters.data_left
 
 
 def _fill_caches(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -122,7 +122,7 @@ def _fill_caches(context: StepContext, hosts: Sequence[Host]) -> None:
 
 def _refusal(context: StepContext, host: Host) -> str:
     """Return why ``host`` must not be reset; empty if it may be."""
-    group = context.plan.leaves or "workers"
+    group = context.plan.removes_from or "workers"
     found = read_identity(context.ssh, host, group)
     known = recorded_identity(context.plan, host.name).machine_id
     if found.machine_id != known:
@@ -138,7 +138,7 @@ def _refusal(context: StepContext, host: Host) -> str:
 
 def _left_on_lost_host(plan: Plan) -> str:
     """Return what a permanently lost host of ``plan`` still has."""
-    what = _HOLDS[plan.leaves or "workers"]
+    what = _HOLDS[plan.removes_from or "workers"]
     return (
         f"it was never contacted and still holds {what}, which the API accepts until they expire (when is not known "
         "from here); keep it off the network, or reinstall it first"

@@ -24,7 +24,7 @@ TAINT = Taint(key=STARTUP_TAINT, effect="NoSchedule")
 
 def candidates(plan: Plan) -> set[str]:
     """Return the new workers of pools; the autoscaler manages no other nodes."""
-    names = {host.name for host in plan.joining if host.pool and plan.makes == "workers"}
+    names = {host.name for host in plan.joining if host.pool and plan.adds_to == "workers"}
     return names if names and not node_installer(plan).cordoned_like else set()
 
 

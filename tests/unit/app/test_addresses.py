@@ -93,11 +93,11 @@ def test_a_host_without_an_address_fails_preflight_and_the_others_join(tmp_path:
 @pytest.mark.parametrize(
     ("change", "balancer", "needed"),
     [
-        ({"makes": "workers"}, "haproxy", {"n1"}),
-        ({"makes": "workers"}, "local", {"n1", "m1"}),
-        ({"makes": "masters"}, "haproxy", {"n1", "m1", "lb1"}),
-        ({"leaves": "workers", "dead": ("n1",)}, "local", set()),
-        ({"makes": ""}, "local", set()),
+        ({"adds_to": "workers"}, "haproxy", {"n1"}),
+        ({"adds_to": "workers"}, "local", {"n1", "m1"}),
+        ({"adds_to": "masters"}, "haproxy", {"n1", "m1", "lb1"}),
+        ({"removes_from": "workers", "dead": ("n1",)}, "local", set()),
+        ({"adds_to": ""}, "local", set()),
     ],
 )
 def test_a_change_needs_only_the_addresses_that_it_writes(

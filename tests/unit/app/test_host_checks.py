@@ -76,10 +76,10 @@ def test_an_old_haproxy_refuses_a_change_of_masters(there: FakeControlPlane) -> 
     assert result["error"]["message"] == naming("lb1: refused: balancer:", "1.5.18", "1.8")
 
 
-@pytest.mark.parametrize(("makes", "names"), [("workers", {"n1"}), ("masters", {"n1", "m1", W1.name})])
-def test_workers_with_load_balancers_are_contacted_only_for_a_change_of_masters(makes: str, names: set[str]) -> None:
+@pytest.mark.parametrize(("adds_to", "names"), [("workers", {"n1"}), ("masters", {"n1", "m1", W1.name})])
+def test_workers_with_load_balancers_are_contacted_only_for_a_change_of_masters(adds_to: str, names: set[str]) -> None:
     steps = [StepSpec(step="any", hosts=("n1",))]
-    plan = Plan.model_validate({"change": "add", "cluster": "prod", "hosts": [N1], "steps": steps, "makes": makes})
+    plan = Plan.model_validate({"change": "add", "cluster": "prod", "hosts": [N1], "steps": steps, "adds_to": adds_to})
     own = cluster(settings=settings(loadbalancer="local"), loadbalancers=())
     assert {host.name for host in host_checks.affected_hosts(own, plan)} == names
 

@@ -33,9 +33,12 @@ def test_the_mode_is_read_from_a_ready_node(tmp_path: Path) -> None:
     session = sessions.session(tmp_path, hosts("n1"))
     machine = session.fakes.ssh.machines["m1"]
     machine.proxy_mode = "ipvs"
-    assert inspect(session).existing_nodes.follows == {"kube_proxy_mode": "ipvs", "kube_proxy_ipvs_scheduler": "rr"}
+    assert inspect(session).existing_nodes.inherited_variables == {
+        "kube_proxy_mode": "ipvs",
+        "kube_proxy_ipvs_scheduler": "rr",
+    }
     machine.proxy_scheduler = "sh"
-    assert inspect(session).existing_nodes.follows["kube_proxy_ipvs_scheduler"] == "sh"
+    assert inspect(session).existing_nodes.inherited_variables["kube_proxy_ipvs_scheduler"] == "sh"
 
 
 @pytest.mark.parametrize("mode", ["ipvs", ""])
@@ -85,7 +88,7 @@ def test_where_no_node_answers_a_node_is_added_with_the_default_and_a_warning(tm
     session = sessions.session(tmp_path, hosts("n1"))
     session.fakes.ssh.machines["m1"].unreachable = True
     plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
-    assert plan.follows == {}
+    assert plan.inherited_variables == {}
     assert naming("kube-proxy", "SSH", "iptables") in plan.warnings
 
 
@@ -96,14 +99,14 @@ def test_if_no_node_answers_the_network_shows_that_it_replaces_kube_proxy(
     session.fakes.ssh.machines["m1"].unreachable = True
     monkeypatch.setattr(networks, "network", lambda *_: Network(way="cilium", replaces_proxy=True))
     plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
-    assert plan.follows == {"kube_proxy_mode": "none"}
+    assert plan.inherited_variables == {"kube_proxy_mode": "none"}
     assert naming("kube-proxy", "SSH", "none") in plan.warnings
 
 
 def test_nodes_without_a_kube_proxy_have_none(tmp_path: Path) -> None:
     session = sessions.session(tmp_path, hosts("n1"))
     session.fakes.ssh.machines["m1"].running.discard("kube-proxy.service")
-    assert inspect(session).existing_nodes.follows == {"kube_proxy_mode": "none"}
+    assert inspect(session).existing_nodes.inherited_variables == {"kube_proxy_mode": "none"}
 
 
 @pytest.mark.parametrize(("configured", "follows"), [("nftables", {"kube_proxy_mode": "nftables"}), ("", {})])
@@ -113,7 +116,7 @@ def test_a_kube_proxy_that_keeps_exiting_is_reported_and_not_taken_for_none(
     session = sessions.session(tmp_path, hosts("n1"))
     answer = json.dumps({"components": {}, "certificates": {}, "proxy_mode": configured, "proxy_fails": True})
     session.fakes.ssh.programs.append(lambda _, argv, __: SshResult(0, answer, "") if "running.read" in argv else None)
-    assert inspect(session).existing_nodes.follows == follows
+    assert inspect(session).existing_nodes.inherited_variables == follows
     assert [
         text for text in (*inspect(session).warnings, inspect(session).proxy.why) if "kube-proxy.service fails" in text
     ]
@@ -123,7 +126,7 @@ def test_the_plan_gives_a_new_node_what_the_old_ones_have(tmp_path: Path) -> Non
     session = sessions.session(tmp_path, hosts("n1"))
     session.fakes.ssh.machines["m1"].proxy_mode = "ipvs"
     plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
-    assert plan.follows["kube_proxy_mode"] == "ipvs"
+    assert plan.inherited_variables["kube_proxy_mode"] == "ipvs"
 
 
 def test_an_inventory_with_another_mode_is_refused(tmp_path: Path) -> None:

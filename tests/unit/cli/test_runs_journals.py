@@ -187,8 +187,8 @@ def test_a_run_that_was_killed_before_it_started_is_not_unfinished() -> None:
 
 REMOVAL: dict[str, Any] = {
     "change": "remove-node",
-    "makes": "",
-    "leaves": "workers",
+    "adds_to": "",
+    "removes_from": "workers",
     "steps": (StepSpec(step="nodes_deleted", hosts=("n1",)),),
 }
 
@@ -260,7 +260,7 @@ def test_prune_keeps_unfinished_runs_and_what_they_need() -> None:
 
 def test_prune_keeps_a_replacement_that_has_added_the_new_master_only() -> None:
     events = [event(step, "n2") for step in (0, 1) for event in (intent, done)]
-    replacement = plan("n1", "n2", change="replace-master", leaves="masters", joins=("n2",))
+    replacement = plan("n1", "n2", change="replace-master", removes_from="masters", joins=("n2",))
     write("a", 3, replacement, *events, ended("failed", "n2"))
     finished("b", 2, "n3")
     assert data("prune", "--keep", "1", "--yes")["kept"] == {"a": naming("n1")}

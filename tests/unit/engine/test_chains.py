@@ -23,7 +23,7 @@ FAILED: tuple[Kind, dict[str, Any]] = ("host-failed", {"hosts": ("n1",)})
 STEPS = ("etcd_steady", "master_staged", "learner_added")
 MASTER: dict[str, Any] = {
     "change": "add-master",
-    "makes": "masters",
+    "adds_to": "masters",
     "on_failure": "undo",
     "steps": tuple(StepSpec(step=step, hosts=("n1",)) for step in STEPS),
 }
@@ -48,7 +48,7 @@ def unfinished() -> list[str]:
 
 
 def rollback(of: str) -> Any:
-    return plan("n1", change="rollback", makes="masters", steps=(), rolls_back=of)
+    return plan("n1", change="rollback", adds_to="masters", steps=(), rolls_back=of)
 
 
 @pytest.fixture
@@ -110,7 +110,9 @@ def test_the_steps_of_a_chain_are_undone_in_one_order() -> None:
 
 @pytest.mark.usefixtures("first")
 def test_a_run_with_another_goal_does_not_continue_the_chain_and_its_undo_keeps_it() -> None:
-    out = plan("n1", change="remove-master", makes="", leaves="masters", on_failure="undo", steps=MASTER["steps"])
+    out = plan(
+        "n1", change="remove-master", adds_to="", removes_from="masters", on_failure="undo", steps=MASTER["steps"]
+    )
     assert history.earlier_runs(out, history.runs("prod")).runs == {}
     written("2", out, *begun("etcd_steady"))
     assert unfinished() == ["2"]
@@ -163,6 +165,6 @@ def test_a_host_that_is_ahead_of_its_runs_is_not_undone_unchecked() -> None:
 def test_a_run_that_leaves_a_hosts_role_unchanged_settles_nothing() -> None:
     specs = (StepSpec(step="hosts_prefetched", hosts=("n1",)),)
     fields = {"step": "hosts_prefetched", "hosts": ("n1",)}
-    brought = plan("n1", change="prefetch", makes="", steps=specs)
+    brought = plan("n1", change="prefetch", adds_to="", steps=specs)
     written("2", brought, ("step-intent", fields), ("step-done", fields), ended("done", "n1"))
     assert unfinished() == ["1"]

@@ -14,7 +14,7 @@ from scaler.engine.events import Event
 from scaler.engine.journal import RESERVED_BYTES, Journal, read_facts
 from scaler.engine.run import Engine
 from scaler.errors import ScalerError
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import RUN, Fakes, hosts
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class Noting(Irreversible):
+class Noting(NoUndo):
     """A step that notes what the journal says while it runs."""
 
     title = "noting"

@@ -21,7 +21,7 @@ def histories(draw: st.DrawFn) -> list[Run]:
     for number in range(draw(st.integers(2, 9))):
         hosts = sorted(draw(st.sets(st.sampled_from(["n1", "n2", "n3"]), min_size=1)))
         earlier = draw(st.sampled_from([run.name for run in runs])) if runs else ""
-        kinds: list[dict[str, Any]] = [{}, {"makes": "", "leaves": "workers"}, {"resumes": earlier}]
+        kinds: list[dict[str, Any]] = [{}, {"adds_to": "", "removes_from": "workers"}, {"resumes": earlier}]
         planned = plan(*hosts, **draw(st.sampled_from([*kinds, {"change": "rollback", "rolls_back": earlier}])))
         steps = [event(step, *hosts) for step in (0, 1) for event in (intent, done)]
         undone: Any = ("host-undone", {"hosts": hosts[:1]})

@@ -62,7 +62,7 @@ class Killer:
 def run(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | None:
     """Run the command once, as a new process; None where there was nothing to do, or it was killed."""
     session = there.session()
-    prepare: Callable[..., Any] = add.plan_members if there.makes == "etcd" else add.plan_masters
+    prepare: Callable[..., Any] = add.plan_members if there.adds_to == "etcd" else add.plan_masters
     plan = prepare(session, there.new, allow_even=False, progress=lambda _: None)
     return None if plan.empty else run_plan(there, session, plan, killer)
 

@@ -15,7 +15,7 @@ from scaler.engine.run import Engine, Outcome
 from scaler.errors import AbortedError, LockedError, ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
 from scaler.plan.plan import StepSpec
-from scaler.steps.base import Irreversible
+from scaler.steps.base import NoUndo
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.ssh import FakeMachine
@@ -73,7 +73,7 @@ class Small:
         self._trail.undo(self.title, host.name)
 
 
-class Final(Irreversible):
+class Final(NoUndo):
     """A step that has nothing to undo, and fails for the given hosts."""
 
     title = "final"

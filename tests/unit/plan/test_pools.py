@@ -162,7 +162,11 @@ def test_a_node_without_a_machine_does_not_reduce_the_size() -> None:
 
 def test_the_nodes_of_a_pool_that_is_deleted_share_its_fate() -> None:
     plan = recipes.delete(
-        "prod", pool(), seen={"n1": RecordedIdentity(uid="1"), "n2": RecordedIdentity(uid="2")}, pods=(), drain=Drain()
+        "prod",
+        pool(),
+        identities={"n1": RecordedIdentity(uid="1"), "n2": RecordedIdentity(uid="2")},
+        pods=(),
+        drain=Drain(),
     )
     assert plan.steps[-1] == StepSpec(step="pool_deleted", hosts=("n1", "n2", "web"))
 

@@ -103,5 +103,5 @@ def _moves(plan: AnyPlan) -> Iterator[tuple[str, str, str]]:
         planned = {name for spec in plan.steps for name in spec.hosts}
         yield from ((host.name, "not a member", "member") for host in plan.hosts if host.name in planned)
     elif isinstance(plan, Plan):
-        yield from ((host.name, "not a member", _ROLES[plan.makes]) for host in plan.joining)
-        yield from ((host.name, _ROLES[plan.leaves], "removed") for host in plan.leaving)
+        yield from ((host.name, "not a member", _ROLES[plan.adds_to]) for host in plan.joining)
+        yield from ((host.name, _ROLES[plan.removes_from], "removed") for host in plan.leaving)

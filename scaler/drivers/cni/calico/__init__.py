@@ -50,7 +50,13 @@ class CalicoDriver(Plain):
         if store is None:
             way = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
             warning = "Calico's etcd is not this cluster's: its pools and its BGP were not read"
-            return Calico(way=f"{way}, not read", datastore="etcd", warnings=(warning,), works=True, leaves_work=True)
+            return Calico(
+                way=f"{way}, not read",
+                datastore="etcd",
+                warnings=(warning,),
+                needs_join_step=True,
+                needs_leave_step=True,
+            )
         datastore = "kubernetes" if isinstance(store, ApiDatastore) else "etcd"
         try:
             felix = objects.felix(store)
@@ -87,8 +93,8 @@ class CalicoDriver(Plain):
             overhead=max(_OVERHEADS.get(_tunnel(pools), 0), WIREGUARD_HEADERS if felix.wireguard else 0),
             refusals=() if pools or backend == "none" else ("Calico has no IPPool that is not disabled",),
             warnings=cni_reflectors.mesh_warning(len(members)) if uses_bgp and bgp.mesh else (),
-            works=True,
-            leaves_work=True,
+            needs_join_step=True,
+            needs_leave_step=True,
         )
         reflectors = peering.reflectors(network) if uses_bgp and not bgp.mesh else None
         description = _description(network, backend, both, felix, reflectors)

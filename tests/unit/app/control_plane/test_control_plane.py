@@ -42,7 +42,7 @@ def members(tmp_path: Path) -> FakeControlPlane:
 
 
 def prepared(plane: FakeControlPlane, *, allow_even: bool = False, only: int = 2) -> Plan:
-    prepare: Callable[..., Plan] = add.plan_members if plane.makes == "etcd" else add.plan_masters
+    prepare: Callable[..., Plan] = add.plan_members if plane.adds_to == "etcd" else add.plan_masters
     return prepare(plane.session(), plane.new[:only], allow_even=allow_even, progress=lambda _: None)
 
 
@@ -298,7 +298,7 @@ def test_existing_masters_need_no_steps(tmp_path: Path) -> None:
 
 def test_members_of_their_own_hosts_are_planned_without_a_control_plane(members: FakeControlPlane) -> None:
     plan = prepared(members)
-    assert plan.makes == "etcd"
+    assert plan.adds_to == "etcd"
     assert not {"control_plane_started", "nodes_registered"} & {s.step for s in plan.steps}
 
 

@@ -55,7 +55,7 @@ def plan(plane: FakeControlPlane, variables: dict[str, Any] | None = None) -> Pl
     own = {name: variables.pop(name) for name in list(variables) if name in Settings.model_fields}
     plane.context.cluster = plane.context.cluster.model_copy(update={"settings": plane.settings.model_copy(update=own)})
     hosts = [host.model_copy(update={"variables": variables}) for host in plane.new]
-    prepare = add.plan_members if plane.makes == "etcd" else add.plan_masters
+    prepare = add.plan_members if plane.adds_to == "etcd" else add.plan_masters
     return prepare(plane.session(), hosts, allow_even=True, progress=lambda _: None)
 
 
@@ -98,12 +98,12 @@ def drop_in(component: str, text: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("profile", [profiles.CIS, profiles.LEGACY])
-@pytest.mark.parametrize("makes", ["masters", "etcd"])
-def test_a_new_host_gets_the_profile_of_the_running_ones(tmp_path: Path, makes: Any, profile: str) -> None:
-    plane = FakeControlPlane(tmp_path, "m2") if makes == "masters" else FakeControlPlane(tmp_path, "e2", etcd=1)
+@pytest.mark.parametrize("adds_to", ["masters", "etcd"])
+def test_a_new_host_gets_the_profile_of_the_running_ones(tmp_path: Path, adds_to: Any, profile: str) -> None:
+    plane = FakeControlPlane(tmp_path, "m2") if adds_to == "masters" else FakeControlPlane(tmp_path, "e2", etcd=1)
     for machine in plane.machines.values():
         machine.profile = profile
-    assert plan(plane).follows[profiles.VARIABLE] == profile
+    assert plan(plane).inherited_variables[profiles.VARIABLE] == profile
 
 
 BY_HAND: dict[str, tuple[dict[str, Any], dict[str, str], str]] = {

@@ -84,7 +84,7 @@ def test_an_invalid_choice_of_hosts_is_refused(
 def test_only_hosts_whose_cache_differs_are_in_the_plan(live: FakeSession) -> None:
     ready = prepared(live, {"n1": WANTED, "n2": {"kubelet"}})
     assert ([host.name for host in ready.plan.hosts], ready.plan.present) == (["n2"], ("n1",))
-    assert (ready.plan.makes, ready.plan.leaves) == ("", "")
+    assert (ready.plan.adds_to, ready.plan.removes_from) == ("", "")
     more = prepared(live, {"n1": WANTED, "n2": WANTED | {"an-older-kubelet"}})
     assert [host.name for host in more.plan.hosts] == ["n2"]
     assert prepared(live, {"n1": WANTED, "n2": WANTED}).plan.empty

@@ -51,7 +51,7 @@ def test_all_nodes_are_cordoned_first_and_then_drained_one_after_the_other(live:
         *((step, ("n2",)) for step in EACH),
         *((step, ("n1",)) for step in EACH),
     ]
-    assert (plan.leaves, plan.on_failure) == ("workers", "isolate")
+    assert (plan.removes_from, plan.on_failure) == ("workers", "isolate")
 
 
 def test_max_unavailable_nodes_are_drained_at_once(live: FakeSession) -> None:
@@ -61,7 +61,7 @@ def test_max_unavailable_nodes_are_drained_at_once(live: FakeSession) -> None:
 
 def test_the_plan_records_the_ids_of_each_node_and_machine(live: FakeSession) -> None:
     uid = live.fakes.kube.of("Node")["n1"]["metadata"]["uid"]
-    assert prepared(live, "n1").seen == {"n1": RecordedIdentity(uid=uid, machine_id="machine-n1")}
+    assert prepared(live, "n1").identities == {"n1": RecordedIdentity(uid=uid, machine_id="machine-n1")}
 
 
 def test_an_unknown_name_counts_as_removed(live: FakeSession) -> None:
@@ -73,7 +73,7 @@ def test_the_removal_of_a_worker_without_a_node_is_finished(live: FakeSession) -
     live.fakes.kube.delete(resources.NODES, ["n1"])
     plan = prepared(live, "n1")
     assert [host.name for host in plan.hosts] == ["n1"]
-    assert plan.seen["n1"] == RecordedIdentity(machine_id="machine-n1")
+    assert plan.identities["n1"] == RecordedIdentity(machine_id="machine-n1")
 
 
 @pytest.mark.parametrize(

@@ -139,7 +139,7 @@ def test_a_shrink_drains_workers_and_returns_them_to_standby(live: FakeSession) 
     live.fakes.kube.of("Node")["n1"]["status"]["conditions"][0]["status"] = "False"
     plan = planned(live, "web", "-1")
     assert names(plan) == ["n1"]
-    assert (plan.leaves, plan.to_standby, plan.change) == ("workers", True, "remove-node")
+    assert (plan.removes_from, plan.to_standby, plan.change) == ("workers", True, "remove-node")
     assert plan.drain
     assert plan.drain.ignore_daemonsets
 

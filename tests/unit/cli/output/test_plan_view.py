@@ -129,7 +129,9 @@ def removal(count: int, **fields: Any) -> tuple[Plan, Any]:
     each = ("nodes_drained", "kubelet_stopped", "nodes_deleted", "hosts_wiped", "entries_removed", "inventory_pruned")
     specs = [StepSpec(step="nodes_cordoned", hosts=tuple(worker.name for worker in workers))]
     specs += [StepSpec(step=step, hosts=(worker.name,)) for worker in workers for step in each]
-    plan = Plan(change="remove-node", cluster="prod", hosts=workers, steps=tuple(specs), leaves="workers", **fields)
+    plan = Plan(
+        change="remove-node", cluster="prod", hosts=workers, steps=tuple(specs), removes_from="workers", **fields
+    )
     return plan, cluster(workers=workers, standby=())
 
 
@@ -182,7 +184,7 @@ def test_init_changes_no_existing_host_and_is_not_rolled_back(shown: Show) -> No
     hosts = (*known.masters, *known.loadbalancers)
     own = tuple(StepSpec(step=step, hosts=("m1",)) for step in specs)
     output = shown(
-        Plan(change="init", cluster="prod", hosts=hosts, steps=own, makes="masters", on_failure="stop"), known
+        Plan(change="init", cluster="prod", hosts=hosts, steps=own, adds_to="masters", on_failure="stop"), known
     )
     assert "masters 0 → 1" in output
     assert "existing hosts" not in output
@@ -211,7 +213,7 @@ def test_plans_for_pools_have_their_sizes(shown: Show, tmp_path: Path) -> None:
     assert "Rollback: none" in grown
     assert "Rollback: automatic" in shown(recipes.grow("prod", pool, 5, rollback=True), known)
     assert "0 → 2" in shown(recipes.create("prod", pool, PoolSpec(name="new", size=2), there=None), known)
-    assert "3 → 0" in shown(recipes.delete("prod", pool, seen={}, pods=(), drain=Drain()), known)
+    assert "3 → 0" in shown(recipes.delete("prod", pool, identities={}, pods=(), drain=Drain()), known)
     assert "2 to 9" in shown(recipes.autoscale("prod", pool, Autoscaling(on=True, min=2, max=9)), known)
     assert "masters 1 → 3" in shown(recipes.add_masters("prod", ["a"], ["b", "c"]), known)
     going = recipes.MachineRemoval({"n1": NodeMachine(pool="web", instance="i-1")}, {"web": pool}, {}, ())

@@ -111,7 +111,9 @@ def test_a_rolled_back_node_is_not_added() -> None:
 def test_deleting_a_pool_reports_only_its_nodes() -> None:
     units = (PoolUnit(name="web-1", what="node"), PoolUnit(name="web", what="pool", id="np-1"))
     steps = (StepSpec(step="pool_nodes_ready", hosts=("web",)),)
-    plan = PoolPlan(change="pool-delete", cluster="prod", hosts=units, steps=steps, leaves="workers", wants=Wants())
+    plan = PoolPlan(
+        change="pool-delete", cluster="prod", hosts=units, steps=steps, removes_from="workers", wants=Wants()
+    )
     rig = Rig()
     outcome = Engine(rig.context(rig.plan(2, None)), []).run()
     outcome.succeeded = ("web-1", "web")

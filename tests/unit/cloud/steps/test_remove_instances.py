@@ -74,7 +74,7 @@ class Rig:
 
     def deletion(self) -> PoolPlan:
         seen = self.seen("web-1", "web-2", "web-3")
-        return recipes.delete("prod", self.cloud.web, seen=seen, pods=(), drain=Drain(timeout=30))
+        return recipes.delete("prod", self.cloud.web, identities=seen, pods=(), drain=Drain(timeout=30))
 
     def seen(self, *names: str) -> dict[str, RecordedIdentity]:
         return {name: RecordedIdentity(uid=self.kube.of("Node")[name]["metadata"]["uid"]) for name in names}

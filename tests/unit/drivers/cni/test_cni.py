@@ -225,7 +225,7 @@ REFLECTOR = Host(name="n1", connection=Connection(address="192.0.2.31"), variabl
 
 def test_static_routes_need_no_api_and_no_step() -> None:
     network = routed.DRIVER.read(clients(ObjectsApi([])))
-    assert (network.way, network.works) == (naming("routed", "static routes"), False)
+    assert (network.way, network.needs_join_step) == (naming("routed", "static routes"), False)
     assert routed.DRIVER.lacking(clients(ObjectsApi([])), [N1]) == {}
 
 

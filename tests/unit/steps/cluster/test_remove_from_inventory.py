@@ -112,7 +112,7 @@ def test_a_master_leaves_all_its_groups(tmp_path: Path) -> None:
     cluster = fakes.context.cluster
     masters = (*cluster.masters, *fakes.hosts)
     fakes.context.cluster = cluster.model_copy(update={"masters": masters, "etcd": masters})
-    fakes.context.plan = fakes.context.plan.model_copy(update={"leaves": "masters"})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"removes_from": "masters"})
     STEP.apply(fakes.context, fakes.hosts)
     before, _, standby = text(tmp_path).partition("standby:")
     assert "n1" not in before

@@ -26,7 +26,7 @@ def test_new_masters_resolve_each_other_and_the_old_one_resolves_them(
     fakes = Fakes(tmp_path, [M2, M3])
     fakes.ssh.machines["m1"] = FakeMachine({})
     fakes.context.plan = fakes.context.plan.model_copy(
-        update={"makes": "masters", "entries": NodeEntries(names_on=("m1",))}
+        update={"adds_to": "masters", "entries": NodeEntries(names_on=("m1",))}
     )
     files = dict.fromkeys(("m1", "m2", "m3"), b"127.0.0.1 localhost\n")
 

@@ -40,9 +40,9 @@ def foreign(directory: Path, *, uid: str = "known", listeners: str = "", etcd: t
     """
     fakes = leaving(directory, "n1")
     del fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
-    known = fakes.context.plan.seen["n1"]
+    known = fakes.context.plan.identities["n1"]
     seen = known.model_copy(update={"receipt": False, "uid": uid and known.uid})
-    fakes.context.plan = fakes.context.plan.model_copy(update={"seen": {"n1": seen}})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"identities": {"n1": seen}})
     fakes.ssh.machines["n1"].running = {"k8s-node.service"}
     text = f"[Service]\nExecStart=/opt/bin/kubelet --kubeconfig={KUBECONFIG}\n"
     unit = {"component": "kubelet", "files": [{"path": "/etc/systemd/system/k8s-node.service", "text": text}]}
@@ -121,7 +121,7 @@ def test_the_plan_promises_only_what_is_done(tmp_path: Path) -> None:
     assert "restore its files" not in text
     assert "joins again in seconds" not in text
     both = leaving(tmp_path, "n1", "n2").context.plan
-    both = both.model_copy(update={"seen": {**both.seen, **fakes.context.plan.seen}})
+    both = both.model_copy(update={"identities": {**both.identities, **fakes.context.plan.identities}})
     text = "\n".join(reset_hosts.RESET_HOSTS.describe(both, settings))
     assert "n1: set up by another installer" in text
     assert "restore its files" in text
@@ -175,7 +175,7 @@ def test_all_paths_that_keep_a_master_from_joining_again_are_searched(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fakes = foreign(tmp_path, etcd=())
-    adopted(fakes, tmp_path, leaves="masters", entries=NodeEntries())
+    adopted(fakes, tmp_path, removes_from="masters", entries=NodeEntries())
     given = played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     searched = set(given[0]["scaler_detach"]["leftovers"])
@@ -190,12 +190,12 @@ def test_the_plan_names_the_credentials_that_are_deleted(
     tmp_path: Path, group: str, etcd: tuple[str, ...] | None, *, named: bool
 ) -> None:
     fakes = foreign(tmp_path, etcd=etcd)
-    adopted(fakes, tmp_path, leaves=group, entries=NodeEntries())
+    adopted(fakes, tmp_path, removes_from=group, entries=NodeEntries())
     cluster = fakes.context.cluster.model_copy(update={"etcd": fakes.context.cluster.masters})
     session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=cluster, installer=fakes.context.installer))
     seen = leaving_hosts.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)
     lines = "\n".join(
-        reset_hosts.RESET_HOSTS.describe(fakes.context.plan.model_copy(update={"seen": seen}), cluster.settings)
+        reset_hosts.RESET_HOSTS.describe(fakes.context.plan.model_copy(update={"identities": seen}), cluster.settings)
     )
     assert (KUBECONFIG in lines, LEFT in lines) == (named, False)
 
@@ -208,7 +208,7 @@ def test_what_keeps_an_etcd_member_from_joining_again_is_listed(
     settings = cluster.settings.model_copy(update={"masters_from_reference": True})
     fakes.context.cluster = cluster.model_copy(update={"settings": settings, "workers": (), "etcd": fakes.hosts})
     fakes.context.installer = choose(settings)
-    fakes.context.plan = fakes.context.plan.model_copy(update={"leaves": "etcd"})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"removes_from": "etcd"})
     fakes.ssh.programs.append(
         lambda _host, argv, _: SshResult(0, "\n".join(sorted(existing & {*argv})), "") if "left" in argv else None
     )

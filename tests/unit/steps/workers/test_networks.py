@@ -135,14 +135,14 @@ def test_objects_that_stay_of_a_removed_node_are_reported_at_the_end(tmp_path: P
     assert fakes.context.later["n1"] == "it is dead; a block stays"
 
 
-WORKING = ExistingNodes(works=True, follows={"kube_proxy_mode": "ipvs"})
+WORKING = ExistingNodes(needs_join_step=True, inherited_variables={"kube_proxy_mode": "ipvs"})
 
 
 def test_the_cnis_step_precedes_the_smoke_tests_if_it_has_work() -> None:
     plan = add_node.plan(cluster(), state(node("m1", "192.0.2.11")), [N1], existing=WORKING)
     names = [spec.step for spec in plan.steps]
     assert names[names.index("network_joined") - 1 :][:3] == ["kubelet_joined", "network_joined", "join_verified"]
-    assert plan.follows == {"kube_proxy_mode": "ipvs"}
+    assert plan.inherited_variables == {"kube_proxy_mode": "ipvs"}
     assert "network_joined" not in [s.step for s in add_node.plan(cluster(), state(), [N1]).steps]
     there = [s.step for s in init.plan(cluster(), network=True).steps]
     assert there.index("network_joined") < there.index("join_verified")
@@ -153,7 +153,7 @@ def test_a_masters_node_joins_the_network_too() -> None:
     more = {"voters": ["m1", "m2", "m3"], "allow_even": True}
     plan = add_master.plan(cluster(), state(), [N1], host_states, existing=WORKING, **more)  # type: ignore[arg-type]
     assert "network_joined" in [spec.step for spec in plan.steps]
-    assert plan.follows == {"kube_proxy_mode": "ipvs"}
+    assert plan.inherited_variables == {"kube_proxy_mode": "ipvs"}
 
 
 def test_the_network_forgets_a_node_once_nothing_of_it_runs() -> None:

@@ -158,7 +158,7 @@ def test_a_node_carries_its_pool_and_its_failure_domain_from_the_beginning(tmp_p
 def test_a_master_is_in_its_failure_domain_and_in_no_pool(tmp_path: Path) -> None:
     n1 = host("n1", 11).model_copy(update={"pool": "web", "failure_domain": "rack-2"})
     fakes = Fakes(tmp_path, [n1], pools={"web": {"taints": ["dedicated=web:NoSchedule"]}})
-    fakes.context.plan = fakes.context.plan.model_copy(update={"makes": "masters"})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"adds_to": "masters"})
     STEP.apply(fakes.context, [n1])
     node = fakes.kube.of("Node")["n1"]
     assert node["metadata"]["labels"]["topology.kubernetes.io/zone"] == "rack-2"

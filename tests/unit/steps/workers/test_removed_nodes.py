@@ -105,7 +105,7 @@ def test_on_an_adopted_cluster_only_the_certificates_on_the_host_are_denied(tmp_
 def test_on_an_adopted_cluster_only_the_machine_of_a_lost_node_is_denied(tmp_path: Path) -> None:
     fakes = cluster(tmp_path, "1.37.0", own=False, dead=True)
     assert DELETE_NODES.apply(fakes.context, fakes.hosts) == {}
-    assert json.dumps(fakes.context.plan.seen["n1"].machine_id) in expression(fakes)
+    assert json.dumps(fakes.context.plan.identities["n1"].machine_id) in expression(fakes)
     assert renewing(fakes) == {"m1", "n2", "w1"}
 
 

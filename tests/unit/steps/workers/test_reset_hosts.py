@@ -101,7 +101,7 @@ def test_a_host_that_scaler_did_not_install_keeps_its_files_which_is_reported(tm
 def test_a_master_loses_its_workers_files_first(tmp_path: Path, more: list[str]) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.ssh.machines["n1"].files |= {f"/var/lib/scaler/{name}.json": "{}" for name in more}
-    fakes.context.plan = fakes.context.plan.model_copy(update={"leaves": "masters"})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"removes_from": "masters"})
     ran: list[str] = []
 
     def failing(playbook: str, _host: str) -> str:
