@@ -1,0 +1,318 @@
+"""The catalog of changes. Journals and plans contain their names, so a name never changes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+
+class ChangeEntry(NamedTuple):
+    """One kind of change. Its recipe has the order of its steps."""
+
+    effect: Literal[
+        "membership",  # Hosts or machines join or leave.
+        "new-cluster",
+        "maintenance",  # Hosts stay in their groups. An interrupted run blocks its hosts until the change is finished.
+        "in-place",  # Hosts stay in their groups. An interrupted run blocks no host.
+        "undoes-run",
+        "ends-run",
+    ]
+    # The function that plans the rest of an unfinished run, as MODULE:NAME below scaler; None if there is no resume.
+    replan: str | None
+    # How `runs rollback` works: it undoes the steps of the run, runs a plan of its own, or is refused.
+    rollback_by: Literal["undo", "plan"] | None
+    # The keys of its plan that are shared, beside the keys that shared.py lists for all plans.
+    fields: Collection[str]
+    # The group of the inventory that its hosts join or leave.
+    group: str = ""
+    # The steps for a host that joins, for a host that leaves, and for any other host or pool.
+    # A journal from the cluster cannot make scaler run or undo any other step.
+    join_steps: Collection[str] = ()
+    leave_steps: Collection[str] = ()
+    steps: Collection[str] = ()
+    # The actions of jobs that make this change: they may resume it, and their CronJobs get the rights of its steps.
+    job_actions: Collection[str] = ()
+    # The state of a host after the change, in text and as a key of the JSON result.
+    result: str = ""
+    # Words in the plan that differ from the words in the catalog of steps.
+    words: Mapping[str, str] = {}
+    # For maintenance: what a host needs if the run is given up. A second text is for hosts of the control plane.
+    abandon_advice: tuple[str, ...] = ()
+
+
+_DRAIN = {"pods_start", "hooks_before_drain", "nodes_drained", "hooks_after_drain"}
+_GUARD_ETCD = {"etcd_steady", "etcd_snapshot"}
+_UPDATE_ETCD_LISTS = {"etcd_clients_updated", "etcd_lists_rolled", "sets_equal"}
+_REPAIR_LISTS = {*_UPDATE_ETCD_LISTS, "balancers_updated"}
+_ADD_HOST = {"hooks_before_add", "hosts_prepared", "inventory_written", "hooks_after_add"}
+_INSTALL_NODE = {"credentials_issued", "worker_installed", "certificates_issued", "entries_added", "model_installed"}
+_JOIN_NODE = {"nodes_registered", *_INSTALL_NODE, "kubelet_joined", "network_joined", "join_verified", "nodes_opened"}
+_JOIN_ETCD = {"learner_added", "learner_started", "learner_caught_up", "member_promoted"}
+_ADD_WORKER = {*_ADD_HOST, "hosts_powered_on", "preflight_passed", *_JOIN_NODE}
+_ADD_MEMBER = {*_ADD_HOST, *_GUARD_ETCD, "master_staged", *_JOIN_ETCD, *_REPAIR_LISTS}
+_ADD_MASTER = {*_ADD_MEMBER, "balancers_rehearsed", "apiserver_rehearsed", "control_plane_started", *_JOIN_NODE}
+_REMOVE_HOST = {"hooks_before_remove", "hosts_wiped", "inventory_pruned", "hooks_after_remove"}
+_DELETE_NODE = {"nodes_cordoned", *_DRAIN, "kubelet_stopped", "nodes_deleted", "entries_removed", "network_left"}
+_REMOVE_WORKER = {*_REMOVE_HOST, *_DELETE_NODE, "volumes_released", "hosts_powered_off"}
+_REMOVE_MEMBER = {
+    *_REMOVE_HOST,
+    *_GUARD_ETCD,
+    *_UPDATE_ETCD_LISTS,
+    "leader_moved",
+    "member_removed",
+    "member_stopped",
+    "rest_left",
+}
+_REMOVE_MASTER = {
+    *_REMOVE_MEMBER,
+    *_DELETE_NODE,
+    "endpoint_moved",
+    "vip_moved",
+    "balancers_without",
+    "control_plane_stopped",
+    "vip_let_go",
+}
+_DRAIN_POOL = {"pods_start", "nodes_cordoned", "nodes_drained"}
+_TERMINATE = {*_DRAIN_POOL, "pool_rebalancing_suspended", "pool_instances_removed"}
+_AWAIT_POOL = {"pool_autoscaling_set", "pool_nodes_ready", "pool_nodes_verified"}
+_REPLACE_MACHINES = {
+    "pools_idle",
+    "pool_limits_lifted",
+    "pool_nodes_uncordoned",
+    "pool_grown",
+    "pool_trimmed",
+    "replacements_verified",
+    "pods_fit",
+    *_TERMINATE,
+    "pool_limits_restored",
+    "pool_deleted",
+}
+
+ROLLBACK, ABANDON = "rollback", "abandon"
+HOST_CHANGES = {
+    "init": ChangeEntry(
+        "new-cluster",
+        replan="app.init:replan",
+        rollback_by=None,
+        fields=(),
+        group="masters",
+        join_steps={
+            "hosts_prepared",
+            "pki_made",
+            "etcd_installed",
+            "master_installed",
+            "balancers_updated",
+            "api_answers",
+            "cluster_objects",
+            "network_applied",
+            *_JOIN_NODE,
+        },
+    ),
+    "add-node": ChangeEntry(
+        "membership",
+        replan="app.workers.add:replan",
+        rollback_by="undo",
+        fields={"entries", "marks", "sizing", "candidates"},
+        group="workers",
+        join_steps=_ADD_WORKER,
+        job_actions={"add-node", "scale"},
+    ),
+    "remove-node": ChangeEntry(
+        "membership",
+        replan="app.workers.remove:replan",
+        rollback_by="undo",
+        fields={"drain", "seen", "entries", "marks", "sizing", "to_standby"},
+        group="workers",
+        leave_steps=_REMOVE_WORKER,
+        job_actions={"remove-node", "scale"},
+    ),
+    "replace-node": ChangeEntry(
+        "membership",
+        replan="app.workers.replace:replan",
+        rollback_by="undo",
+        fields={"drain", "seen", "entries", "marks", "to_standby", "candidates"},
+        group="workers",
+        join_steps=_ADD_WORKER,
+        leave_steps=_REMOVE_WORKER,
+        job_actions={"repair"},
+    ),
+    "prefetch": ChangeEntry(
+        "in-place",
+        replan="app.workers.prefetch:replan",
+        rollback_by="undo",
+        fields=(),
+        steps={"hosts_prepared", "hosts_prefetched"},
+        result="prefetched",
+    ),
+    "add-master": ChangeEntry(
+        "membership",
+        replan="app.control_plane.add:replan_masters",
+        rollback_by="undo",
+        fields={"allow_even", "entries"},
+        group="masters",
+        join_steps=_ADD_MASTER,
+        steps=_REPAIR_LISTS,
+    ),
+    "remove-master": ChangeEntry(
+        "membership",
+        replan="app.control_plane.remove:replan_masters",
+        rollback_by="undo",
+        fields={"allow_even", "drain", "seen", "entries", "endpoint_moves"},
+        group="masters",
+        leave_steps=_REMOVE_MASTER,
+    ),
+    "replace-master": ChangeEntry(
+        "membership",
+        replan="app.control_plane.replace:replan",
+        rollback_by="undo",
+        fields={"drain", "seen", "entries", "endpoint_moves"},
+        group="masters",
+        join_steps=_ADD_MASTER,
+        leave_steps=_REMOVE_MASTER,
+    ),
+    "add-etcd": ChangeEntry(
+        "membership",
+        replan="app.control_plane.add:replan_members",
+        rollback_by="undo",
+        fields={"allow_even"},
+        group="etcd",
+        join_steps=_ADD_MEMBER,
+        steps=_REPAIR_LISTS,
+    ),
+    "remove-etcd": ChangeEntry(
+        "membership",
+        replan="app.control_plane.remove:replan_members",
+        rollback_by="undo",
+        fields={"allow_even", "seen"},
+        group="etcd",
+        leave_steps=_REMOVE_MEMBER,
+    ),
+    "reboot": ChangeEntry(
+        "maintenance",
+        replan="app.reboot.rolling:replan",
+        rollback_by="undo",
+        fields={"drain", "seen", "reboot"},
+        steps={
+            "nodes_cordoned_for_reboot",
+            *_DRAIN,
+            "hosts_out_of_service",
+            "command_run",
+            "leader_moved",
+            "reboot_requested",
+            "hosts_booted",
+            "hosts_in_service",
+            "join_verified",
+            "nodes_uncordoned",
+            "hooks_after_reboot",
+        },
+        job_actions={"reboot"},
+        result="rebooted",
+        words={"nodes_drained": "drain", "leader_moved": "move etcd's leader"},
+        abandon_advice=(
+            "if the host is lost: scaler replace-node {host} --dead",
+            "it may be out of service; a complete reboot puts it back: scaler reboot {host}",
+        ),
+    ),
+    "repair": ChangeEntry(
+        "in-place",
+        replan=None,
+        rollback_by="undo",
+        fields={"seen", "reboot", "candidates"},
+        steps={"reboot_requested", "hosts_booted", "hosts_fenced"},
+        job_actions={"repair"},
+    ),
+    "certs renew": ChangeEntry(
+        "maintenance",
+        replan="app.certs.renew:replan",
+        rollback_by="undo",
+        fields={"renewal"},
+        steps={
+            "local_certs_renewed",
+            "control_plane_recovered",
+            "lease_taken",
+            "etcd_snapshot",
+            "control_plane_certs_renewed",
+            "worker_certs_renewed",
+            "renewal_verified",
+            "previous_certs_deleted",
+        },
+        job_actions={"certs"},
+        words={"etcd_snapshot": "Snapshot of etcd"},
+        abandon_advice=("its services may still use their old certificates: scaler certs renew {host}",),
+    ),
+    ROLLBACK: ChangeEntry("undoes-run", replan=None, rollback_by=None, fields=()),
+    ABANDON: ChangeEntry("ends-run", replan=None, rollback_by=None, fields=()),
+}
+# No step on a pool is undone by a later run: terminated machines cannot be restored, and new ones may run workloads.
+POOL_CHANGES = {
+    "scale": ChangeEntry(
+        "membership",
+        replan="cloud.resume:replan_size",
+        rollback_by=None,
+        fields=(),
+        steps={"pool_sized", *_AWAIT_POOL},
+        job_actions={"scale"},
+    ),
+    "remove-node": ChangeEntry(
+        "membership",
+        replan="cloud.resume:replan_removal",
+        rollback_by=None,
+        fields={"drain", "seen", "sizing"},
+        steps={*_TERMINATE, "pool_autoscaling_set"},
+        job_actions={"remove-node", "scale"},
+    ),
+    "replace-node": ChangeEntry(
+        "membership",
+        replan="cloud.replace.runs:plan_rest",
+        rollback_by="plan",
+        fields={"drain", "seen"},
+        steps=_REPLACE_MACHINES,
+    ),
+    "pool-replace": ChangeEntry(
+        "membership",
+        replan="cloud.replace.runs:plan_rest",
+        rollback_by="plan",
+        fields={"drain", "seen"},
+        steps=_REPLACE_MACHINES,
+    ),
+    "pool-create": ChangeEntry(
+        "membership",
+        replan="cloud.resume:replan_creation",
+        rollback_by=None,
+        fields=(),
+        steps={"pool_created", *_AWAIT_POOL},
+    ),
+    "pool-delete": ChangeEntry(
+        "membership",
+        replan="cloud.resume:replan_deletion",
+        rollback_by=None,
+        fields={"drain", "seen"},
+        steps={*_DRAIN_POOL, "pool_deleted"},
+    ),
+    "pool-autoscale": ChangeEntry(
+        "membership",
+        replan="cloud.resume:replan_autoscaling",
+        rollback_by=None,
+        fields=(),
+        steps={"pool_autoscaling_set"},
+    ),
+    "add-master": ChangeEntry(
+        "membership", replan="cloud.resume:replan_masters", rollback_by=None, fields=(), steps={"cloud_masters_added"}
+    ),
+    ROLLBACK: ChangeEntry(
+        "undoes-run", replan=None, rollback_by=None, fields={"drain", "seen"}, steps=_REPLACE_MACHINES
+    ),
+    ABANDON: HOST_CHANGES[ABANDON],
+}
+# The commands that add hosts to a group, and that remove them from it.
+ADD_COMMANDS = {"workers": "add-node", "masters": "add-master", "etcd": "add-etcd"}
+REMOVE_COMMANDS = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
+# A change in a later release's journal: nothing of it is resumed or undone.
+UNKNOWN = ChangeEntry("membership", replan=None, rollback_by=None, fields=())
+
+
+def find_change(name: str, *, of_pools: bool) -> ChangeEntry:
+    """Return the change called ``name``, of a managed cluster's pools or of hosts."""
+    return (POOL_CHANGES if of_pools else HOST_CHANGES).get(name, UNKNOWN)

@@ -1,0 +1,320 @@
+"""The catalog of steps. Journals and plans contain their names, so a name never changes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+# The properties of a step that matter outside the step.
+Tag = Literal[
+    # Effects on the step's own hosts.
+    "adds-node",
+    "installs-member",
+    "ends-membership",  # The host has left the cluster for good, even if a later step fails.
+    "adds-to-inventory",
+    "removes-from-inventory",
+    "drains",
+    "resets",
+    "powers-on",
+    "powers-off",
+    "fences",
+    "replaces-expired",  # A rollback would restore expired certificates.
+    # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
+    "sets-backends",
+    "disables-backend",
+    "restarts-api-servers",
+    "pauses-api-servers",
+    "moves-vip",
+    "moves-endpoint",
+    "adds-entries",
+    "removes-entries",
+    "restarts-cni",
+    # Effects on a cloud's pools.
+    "trims-pool",
+    "restores-limits",
+    "terminates",
+    "deletes-pool",
+    # Checks and waits.
+    "smoke-tests",
+    "checks-pod-start",
+    "checks-capacity",
+    "validates-backends",
+    "guards-etcd",  # The step runs between any two changes of etcd's members.
+    "awaits-first-api",
+    "awaits-evicted-pods",
+    # How the step runs.
+    "runs-hooks",
+    "skips-lost-hosts",
+    "leaves-no-trace",  # The step follows a complete change, and only the journal shows whether it ran.
+]
+# Sets of API requests that not every run makes; jobs/cronjob/rbac.py has their rules.
+Right = Literal["drain", "join", "deny-removed-nodes", "read-api-endpoints"]
+
+
+class StepEntry(NamedTuple):
+    """One step. Its ``code``, as MODULE:NAME below ``scaler``, has the title, the undo and the point of no return.
+
+    A plan prints ``words`` in the line of the ``phase``; a step without words appears only with --verbose. After the
+    step, a host that joins one of the groups in ``completes_join`` is a member for good, even if a later step fails.
+    """
+
+    code: str
+    phase: str
+    words: str
+    tags: Collection[Tag] = ()
+    completes_join: Collection[str] = ()
+    rights: Collection[Right] = ()
+
+
+# The phases that change one host at a time.
+SERIAL_PHASES = {"Join etcd", "Leave etcd"}
+STEPS = {
+    "pki_made": StepEntry("steps.cluster.pki:CREATE_PKI", "Create", "CAs and keys"),
+    "etcd_installed": StepEntry("steps.cluster.first_hosts:INSTALL_ETCD", "Create", "etcd"),
+    "master_installed": StepEntry("steps.cluster.first_hosts:INSTALL_MASTER", "Create", "the control plane"),
+    "pool_created": StepEntry("cloud.steps.pools:CREATE_POOL", "Create", "the pool"),
+    "cloud_masters_added": StepEntry("cloud.steps.add_masters:ADD_MASTERS", "Create", "the masters"),
+    "api_answers": StepEntry(
+        "steps.cluster.first_hosts:WAIT_FOR_API", "Set up", "wait for the API", {"awaits-first-api"}
+    ),
+    "cluster_objects": StepEntry("steps.cluster.objects:CREATE_CLUSTER_OBJECTS", "Set up", "create RBAC and DNS"),
+    "network_applied": StepEntry("steps.cluster.objects:INSTALL_NETWORK", "Set up", "CNI"),
+    "pool_grown": StepEntry("cloud.steps.grow_pool:GROW_POOL", "Add nodes", "request them, wait until they are Ready"),
+    "pool_trimmed": StepEntry(
+        "cloud.steps.grow_pool:TRIM_POOL", "Add nodes", "remove those that are not needed", {"trims-pool"}
+    ),
+    "replacements_verified": StepEntry(
+        "cloud.steps.grow_pool:VERIFY_REPLACEMENTS", "Add nodes", "smoke test", {"smoke-tests"}
+    ),
+    "pods_fit": StepEntry(
+        "cloud.steps.check_capacity:CHECK_CAPACITY", "Add nodes", "check that the pods fit", {"checks-capacity"}
+    ),
+    "hosts_powered_on": StepEntry(
+        "steps.power.standby:POWER_ON_HOSTS", "Boot", "power on, wait for SSH", {"powers-on"}
+    ),
+    "preflight_passed": StepEntry("steps.power.standby:RUN_PREFLIGHT", "Boot", "run preflight"),
+    "hosts_prepared": StepEntry("steps.workers.prepare_hosts:PREPARE_HOSTS", "Prepare", "prepare the host"),
+    "pools_idle": StepEntry(
+        "cloud.steps.replacement:WAIT_FOR_POOLS", "Prepare", "wait until the cloud has ended its change"
+    ),
+    "pool_limits_lifted": StepEntry("cloud.steps.replacement:LIFT_LIMITS", "Prepare", "suspend autoscaling and limits"),
+    "pool_nodes_uncordoned": StepEntry("cloud.steps.replacement:UNCORDON_NODES", "Prepare", "uncordon its nodes"),
+    "pods_start": StepEntry(
+        "steps.drain.check_pod_start:CHECK_POD_START",
+        "Prepare",
+        "check that pods start elsewhere",
+        {"checks-pod-start"},
+    ),
+    "pool_rebalancing_suspended": StepEntry(
+        "cloud.steps.suspend_rebalancing:SUSPEND_REBALANCING", "Prepare", "suspend zone rebalancing until the run ends"
+    ),
+    "etcd_steady": StepEntry("steps.etcd.health:WAIT_FOR_ETCD", "Prepare", "check etcd", {"guards-etcd"}),
+    "etcd_snapshot": StepEntry("steps.etcd.snapshot:SNAPSHOT_ETCD", "Prepare", "snapshot", {"guards-etcd"}),
+    "master_staged": StepEntry(
+        "steps.control_plane.stage_master:STAGE_MASTER", "Prepare", "install files", {"installs-member"}
+    ),
+    "balancers_rehearsed": StepEntry(
+        "steps.load_balancers.update:VALIDATE_LOAD_BALANCERS",
+        "Prepare",
+        "validate load balancers",
+        {"validates-backends"},
+    ),
+    "apiserver_rehearsed": StepEntry(
+        "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Prepare", "test-start the API server"
+    ),
+    "hosts_prefetched": StepEntry("steps.workers.prefetch_hosts:PREFETCH_HOSTS", "Prepare", "copy binaries and images"),
+    "learner_added": StepEntry("steps.etcd.learner:ADD_LEARNER", "Join etcd", "add as a learner"),
+    "learner_started": StepEntry("steps.etcd.learner:START_LEARNER", "Join etcd", "start"),
+    "learner_caught_up": StepEntry("steps.etcd.promote:WAIT_FOR_LEARNER", "Join etcd", "catch up"),
+    "member_promoted": StepEntry(
+        "steps.etcd.promote:PROMOTE_MEMBER", "Join etcd", "promote to voting member", completes_join={"etcd"}
+    ),
+    "control_plane_started": StepEntry(
+        "steps.control_plane.start_control_plane:START_CONTROL_PLANE", "Serve", "start the control plane"
+    ),
+    "balancers_updated": StepEntry(
+        "steps.load_balancers.update:UPDATE_LOAD_BALANCERS",
+        "Serve",
+        "update load balancers",
+        {"sets-backends"},
+        completes_join={"masters"},
+    ),
+    "nodes_registered": StepEntry(
+        "steps.workers.register_nodes:REGISTER_NODES", "Join the node", "register", {"adds-node"}, rights={"join"}
+    ),
+    "credentials_issued": StepEntry(
+        "steps.workers.issue_credentials:ISSUE_CREDENTIALS", "Join the node", "issue credentials"
+    ),
+    "certificates_issued": StepEntry(
+        "steps.workers.issue_credentials:ISSUE_CERTIFICATES", "Join the node", "issue certificates, allow their renewal"
+    ),
+    "entries_added": StepEntry(
+        "steps.workers.entries:ADD_ENTRIES", "Join the node", "add names and routes", {"adds-entries"}
+    ),
+    "worker_installed": StepEntry("steps.workers.install_worker:INSTALL_WORKER", "Join the node", "install"),
+    "model_installed": StepEntry("steps.workers.install_worker:INSTALL_MODEL", "Join the node", "install"),
+    "kubelet_joined": StepEntry(
+        "steps.workers.join_kubelets:JOIN_KUBELETS", "Join the node", "wait until Ready", {"adds-node"}
+    ),
+    "network_joined": StepEntry("steps.workers.network:JOIN_NETWORK", "Join the node", "join the CNI"),
+    "join_verified": StepEntry(
+        "steps.workers.smoke_tests:RUN_SMOKE_TESTS", "Join the node", "smoke test", {"smoke-tests"}
+    ),
+    "nodes_opened": StepEntry(
+        "steps.drain.cordon:UNCORDON_NODES", "Join the node", "uncordon", completes_join={"workers"}
+    ),
+    "etcd_clients_updated": StepEntry(
+        "steps.etcd.clients:UPDATE_ETCD_CLIENTS",
+        "Reconfigure",
+        "update the CNI's list of etcd members",
+        {"restarts-cni"},
+    ),
+    "etcd_lists_rolled": StepEntry(
+        "steps.control_plane.restart_api_servers:RESTART_API_SERVERS",
+        "Reconfigure",
+        "update --etcd-servers",
+        {"restarts-api-servers"},
+    ),
+    "endpoint_moved": StepEntry(
+        "steps.control_plane.move_endpoint:MOVE_ENDPOINT",
+        "Reconfigure",
+        "move scaler's API endpoint",
+        {"moves-endpoint"},
+    ),
+    "vip_moved": StepEntry("steps.load_balancers.vip:MOVE_VIP", "Reconfigure", "", {"moves-vip"}),
+    "balancers_without": StepEntry(
+        "steps.load_balancers.update:REMOVE_FROM_LOAD_BALANCERS",
+        "Reconfigure",
+        "update load balancers",
+        {"sets-backends"},
+    ),
+    "pool_autoscaling_set": StepEntry("cloud.steps.pools:SET_AUTOSCALING", "Reconfigure", "set autoscaling"),
+    "pool_limits_restored": StepEntry(
+        "cloud.steps.replacement:RESTORE_LIMITS", "Reconfigure", "restore autoscaling and limits", {"restores-limits"}
+    ),
+    "local_certs_renewed": StepEntry("steps.certs.renew:RENEW_LOCAL_FILES", "Renew", "This machine: replace files"),
+    "control_plane_recovered": StepEntry(
+        "steps.certs.control_plane:RECOVER_CONTROL_PLANE",
+        "Renew",
+        "Recover ({hosts}), all at once: replace files, restart the masters that are not ready",
+        {"replaces-expired"},
+    ),
+    "lease_taken": StepEntry("steps.certs.control_plane:TAKE_LEASE", "Renew", "Wait for the API, and take the Lease"),
+    "control_plane_certs_renewed": StepEntry(
+        "steps.certs.control_plane:RENEW_CONTROL_PLANE",
+        "Renew",
+        "Control plane ({hosts}), one at a time: replace files, disable, restart, enable",
+        {"disables-backend"},
+    ),
+    "worker_certs_renewed": StepEntry(
+        "steps.certs.renew:RENEW_WORKERS", "Renew", "Workers ({hosts}), in batches: replace files, restart"
+    ),
+    "renewal_verified": StepEntry("steps.certs.verify:VERIFY_RENEWAL", "Renew", "Verify: start a pod, read its logs"),
+    "previous_certs_deleted": StepEntry("steps.certs.renew:DELETE_PREVIOUS", "Renew", ""),
+    "nodes_cordoned": StepEntry("steps.drain.cordon:CORDON_NODES", "Cordon", "stop scheduling pods"),
+    "nodes_drained": StepEntry(
+        "steps.drain.drain_nodes:DRAIN_NODES",
+        "Drain",
+        "evict pods",
+        {"drains", "awaits-evicted-pods"},
+        rights={"drain"},
+    ),
+    "volumes_released": StepEntry("steps.power.volumes:RELEASE_VOLUMES", "Drain", "release volumes"),
+    "kubelet_stopped": StepEntry("steps.workers.stop_kubelets:STOP_KUBELETS", "Stop", "kubelet", {"skips-lost-hosts"}),
+    "control_plane_stopped": StepEntry(
+        "steps.control_plane.stop_control_plane:STOP_CONTROL_PLANE", "Stop", "control plane"
+    ),
+    "leader_moved": StepEntry(
+        "steps.etcd.leader:MOVE_ETCD_LEADER", "Leave etcd", "hand over if it leads", {"pauses-api-servers"}
+    ),
+    "member_removed": StepEntry(
+        "steps.etcd.remove_member:REMOVE_MEMBER", "Leave etcd", "remove the member", {"ends-membership"}
+    ),
+    "member_stopped": StepEntry("steps.etcd.remove_member:STOP_MEMBER", "Leave etcd", "stop etcd"),
+    "nodes_deleted": StepEntry(
+        "steps.workers.delete_nodes:DELETE_NODES",
+        "Remove",
+        "delete the Node",
+        {"ends-membership"},
+        rights={"deny-removed-nodes"},
+    ),
+    "hosts_wiped": StepEntry(
+        "steps.workers.reset_hosts:RESET_HOSTS", "Remove", "reset the host", {"resets", "skips-lost-hosts"}
+    ),
+    "entries_removed": StepEntry(
+        "steps.workers.entries:REMOVE_ENTRIES", "Remove", "delete names and routes", {"removes-entries"}
+    ),
+    "network_left": StepEntry("steps.workers.network:LEAVE_NETWORK", "Remove", "leave the CNI"),
+    "vip_let_go": StepEntry("steps.load_balancers.vip:RELEASE_VIP", "Remove", ""),
+    "pool_instances_removed": StepEntry(
+        "cloud.steps.remove_instances:REMOVE_INSTANCES", "Remove", "terminate the instance", {"terminates"}
+    ),
+    "pool_deleted": StepEntry(
+        "cloud.steps.pools:DELETE_POOL", "Remove", "delete the pool with its machines", {"deletes-pool"}
+    ),
+    "nodes_cordoned_for_reboot": StepEntry("steps.reboot.nodes:CORDON_FOR_REBOOT", "Reboot", "cordon"),
+    "hosts_out_of_service": StepEntry(
+        "steps.reboot.service:TAKE_OUT_OF_SERVICE",
+        "Reboot",
+        "take out of service",
+        {"disables-backend", "moves-vip"},
+        rights={"read-api-endpoints"},
+    ),
+    "command_run": StepEntry("steps.reboot.hosts:RUN_COMMAND", "Reboot", "run the command"),
+    "reboot_requested": StepEntry("steps.reboot.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
+    "hosts_booted": StepEntry("steps.reboot.hosts:WAIT_FOR_BOOT", "Reboot", "wait for a new boot ID"),
+    "hosts_in_service": StepEntry(
+        "steps.reboot.service:PUT_IN_SERVICE", "Reboot", "put in service", {"disables-backend"}
+    ),
+    "nodes_uncordoned": StepEntry(
+        "steps.reboot.nodes:UNCORDON_AFTER_REBOOT", "Reboot", "uncordon", {"awaits-evicted-pods"}
+    ),
+    "hosts_fenced": StepEntry("steps.reboot.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
+    "pool_sized": StepEntry("cloud.steps.resize_pool:RESIZE_POOL", "Scale", "resize the pool"),
+    "pool_nodes_ready": StepEntry(
+        "cloud.steps.wait_for_nodes:WAIT_FOR_NODES", "Scale", "wait until the nodes are Ready"
+    ),
+    "pool_nodes_verified": StepEntry("cloud.steps.verify_nodes:VERIFY_NODES", "Scale", "smoke test", {"smoke-tests"}),
+    "hosts_powered_off": StepEntry(
+        "steps.power.standby:POWER_OFF_HOSTS", "Power off", "shut down", {"powers-off", "leaves-no-trace"}
+    ),
+    "hooks_after_add": StepEntry(
+        "steps.cluster.hooks:AFTER_ADD", "Hooks", "after-add", {"leaves-no-trace", "runs-hooks"}
+    ),
+    "hooks_after_drain": StepEntry("steps.cluster.hooks:AFTER_DRAIN", "Hooks", "after-drain", {"runs-hooks"}),
+    "hooks_after_reboot": StepEntry(
+        "steps.cluster.hooks:AFTER_REBOOT", "Hooks", "after-reboot", {"leaves-no-trace", "runs-hooks"}
+    ),
+    "hooks_after_remove": StepEntry(
+        "steps.cluster.hooks:AFTER_REMOVE", "Hooks", "after-remove", {"leaves-no-trace", "runs-hooks"}
+    ),
+    "hooks_before_add": StepEntry("steps.cluster.hooks:BEFORE_ADD", "Hooks", "before-add", {"runs-hooks"}),
+    "hooks_before_drain": StepEntry("steps.cluster.hooks:BEFORE_DRAIN", "Hooks", "before-drain", {"runs-hooks"}),
+    "hooks_before_remove": StepEntry("steps.cluster.hooks:BEFORE_REMOVE", "Hooks", "before-remove", {"runs-hooks"}),
+    "sets_equal": StepEntry(
+        "steps.control_plane.membership:VERIFY_MEMBERSHIP", "Finish", "verify control-plane membership"
+    ),
+    "inventory_written": StepEntry(
+        "steps.cluster.inventory:WRITE_INVENTORY",
+        "Finish",
+        "write the inventory",
+        {"adds-to-inventory"},
+        completes_join={"workers", "masters", "etcd"},
+    ),
+    "inventory_pruned": StepEntry(
+        "steps.cluster.inventory:REMOVE_FROM_INVENTORY",
+        "Finish",
+        "write the inventory",
+        {"ends-membership", "removes-from-inventory"},
+    ),
+    "rest_left": StepEntry(
+        "steps.cluster.defer_rest:DEFER_REST", "Finish", "end unfinished; run the command again once the API answers"
+    ),
+}
+
+
+def has_tag(step: str, *tags: Tag) -> bool:
+    """Return whether the step has one of ``tags``; an unknown step in a later release's journal has none."""
+    return step in STEPS and any(tag in STEPS[step].tags for tag in tags)
