@@ -16,13 +16,14 @@ from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
 from scaler.cloud.providers import kinds
+from tests.declared_plans import undeclared
 from tests.lab.writing import FIGURES
 from tests.named_hosts import named_hosts
 
 if TYPE_CHECKING:
     import pytest
 
-__all__ = ["named_hosts"]
+__all__ = ["named_hosts", "undeclared"]
 
 # A busy machine is no reason for a property to fail.
 settings.register_profile("same", deadline=None, derandomize=True)

@@ -13,7 +13,7 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
-from scaler.plan.recipes import init, prepare_hosts
+from scaler.plan.recipes import prepare_hosts
 from scaler.preflight import Finding, as_text, components, firewall, system
 
 if TYPE_CHECKING:
@@ -89,7 +89,7 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool)
     configured = _changes_control_plane(plan) and host not in plan.leaving
     worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
     programs = components.balancer_programs(cluster, host, worker=worker) if configured else []
-    new_balancer = bool(programs) and plan.change == init.CHANGE
+    new_balancer = bool(programs) and plan.creates_cluster
     files = _balancer_files(cluster) if programs else []
     facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer, "balancer_files": files})
     found = {"system": system.old_python(facts), "balancer": components.balancer_violations(facts)}

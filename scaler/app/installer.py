@@ -11,6 +11,7 @@ from scaler.drivers.installer.compare import differences
 from scaler.drivers.installer.update import Update, manual_edit_message, usual_lines
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
+from scaler.plan.catalog.steps import STEPS
 from scaler.plan.plan import Plan
 
 if TYPE_CHECKING:
@@ -22,15 +23,6 @@ if TYPE_CHECKING:
     from scaler.drivers.installer.update import InventoryLine, State
     from scaler.engine.events import Event
     from scaler.model.inventory import Cluster, Host
-
-# After one of these steps a host has left or joined for good, even if a later one fails.
-_LEFT = {"member_removed", "nodes_deleted", "inventory_pruned"}
-_JOINED = {
-    "workers": {"nodes_opened", "inventory_written"},
-    "masters": {"balancers_updated", "inventory_written"},
-    "etcd": {"member_promoted", "inventory_written"},
-}
-_OWN_INVENTORY = {"inventory_written", "inventory_pruned"}
 
 
 def read_tool_inventory(cluster: Cluster, installer: ClusterTool, path: Path) -> inventory.Inventory:
@@ -143,7 +135,12 @@ class Tracker:
 
     def _shared_update(self, path: Path, changes: Sequence[HostChange]) -> Update:
         """Return what is left to do in an inventory that the steps of the run have written."""
-        written = {name for name, steps in self._completed.items() if steps & _OWN_INVENTORY}
+        written = {
+            name
+            for name, steps in self._completed.items()
+            for step in steps
+            if has_tag(step, "adds-to-inventory", "removes-from-inventory")
+        }
         listed = {role: {host.name for host in getattr(self._cluster, role)} for role in inventory.ROLES}
         stale = [
             each.host.name
@@ -219,17 +216,18 @@ class Tracker:
         """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""
         cluster = self._cluster
         for host in plan.hosts:
-            done = set(steps.get(host.name, ()))
+            done = [STEPS[step] for step in steps.get(host.name, ()) if step in STEPS]
+            joined = {group for step in done for group in step.completes_join}
             if plan.removes(host):
-                roles = roles_of(cluster, plan.removes_from) if done & _LEFT else ()
+                roles = roles_of(cluster, plan.removes_from) if any("ends-membership" in s.tags for s in done) else ()
                 if "masters" in roles and (self._path or any(each.name == host.name for each in cluster.workers)):
                     roles = (*roles, "workers")
                 if "masters" in roles and any(each.name == host.name for each in cluster.loadbalancers):
                     roles = (*roles, "loadbalancers")
-            elif done & _JOINED.get(plan.adds_to, set()):
+            elif plan.adds_to in joined:
                 roles = roles_of(cluster, plan.adds_to)
             else:
-                roles = ("etcd",) if "member_promoted" in done else ()
+                roles = ("etcd",) if "etcd" in joined else ()
             if roles:
                 yield self._change(plan, host, tuple(dict.fromkeys(roles)))
 
@@ -237,7 +235,7 @@ class Tracker:
         joins, user = not plan.removes(host), host.connection.user
         member = self._session.installer.masters.member_name(host) if joins and "etcd" in roles else ""
         other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
-        new_kubelet = any(spec.step == "kubelet_joined" and host.name in spec.hosts for spec in plan.steps)
+        new_kubelet = host.name in plan.hosts_of("adds-node")
         return HostChange(host, joins, roles, host.name in plan.dead, member, user if other_user else "", new_kubelet)
 
 

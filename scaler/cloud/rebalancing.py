@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
+from scaler.cloud import recipes
 from scaler.cloud.providers import Rebalancing
 from scaler.engine import history
-from scaler.plan.plan import StepSpec
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -15,9 +15,7 @@ if TYPE_CHECKING:
     from scaler.model.pools import Pool
     from scaler.plan.pool_plan import PoolPlan
 
-STEP = "pool_rebalancing_suspended"
 FACT = "suspended_rebalancing"
-_REMOVAL = "pool_instances_removed"
 
 
 class _Session(Protocol):
@@ -30,11 +28,8 @@ class _Session(Protocol):
 
 def with_steps(session: _Session, plan: PoolPlan, pools: Iterable[Pool]) -> PoolPlan:
     """Return ``plan`` with the step before its first cordon, if the cloud may rebalance one of ``pools``."""
-    hosts = tuple(name for spec in plan.steps if spec.step == _REMOVAL for name in spec.hosts)
-    if not (hosts and isinstance(session.cloud, Rebalancing) and any(len(pool.zones) > 1 for pool in pools)):
-        return plan
-    at = next(at for at, spec in enumerate(plan.steps) if spec.step in {"nodes_cordoned", _REMOVAL})
-    return plan.model_copy(update={"steps": (*plan.steps[:at], StepSpec(step=STEP, hosts=hosts), *plan.steps[at:])})
+    rebalances = isinstance(session.cloud, Rebalancing) and any(len(pool.zones) > 1 for pool in pools)
+    return recipes.suspend_rebalancing(plan) if rebalances and plan.batches("terminates") else plan
 
 
 def left_suspended(session: _Session) -> list[str]:

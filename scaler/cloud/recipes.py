@@ -22,14 +22,6 @@ if TYPE_CHECKING:
     from scaler.plan.pods import Leaving
     from scaler.plan.pool_plan import Autoscaler, NodeMachine
 
-GROW = "scale"
-SHRINK = "remove-node"
-CREATE = "pool-create"
-DELETE = "pool-delete"
-AUTOSCALE = "pool-autoscale"
-MASTERS = "add-master"
-REPLACE_POOL = "pool-replace"
-REPLACE_NODE = "replace-node"
 # The limits of TKE, the only cloud that adds masters.
 MIN_MASTERS, MAX_MASTERS = 3, 7
 _UNTOUCHED = "all other pools, and all existing nodes"
@@ -158,7 +150,7 @@ def grow(
         warnings.append(f"the autoscaler of pool {pool.name} stays on, and may change the size again")
     warnings += _off_already([pool], autoscaler) if steps else []
     return PoolPlan(
-        change=GROW,
+        change="scale",
         cluster=cluster,
         hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
         steps=steps,
@@ -235,7 +227,7 @@ def shrink(
         steps += step_for("pool_instances_removed", batch)
     steps += step_for("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "pin")
     return PoolPlan(
-        change=SHRINK,
+        change="remove-node",
         cluster=cluster,
         hosts=tuple(PoolUnit(name=name, what="node", id=removal.machines[name].instance) for name in names),
         steps=tuple(steps),
@@ -262,7 +254,7 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
     limits = spec.bounds_like(like)
     lowers_min = not like.accepts_size and limits.on and limits.min < spec.size
     return PoolPlan(
-        change=CREATE,
+        change="pool-create",
         cluster=cluster,
         hosts=(PoolUnit(name=spec.name, what="pool", id=there.id if there else ""),),
         steps=(
@@ -292,7 +284,7 @@ def delete(
     nodes = tuple(identities)
     units = [*(PoolUnit(name=name, what="node") for name in nodes), PoolUnit(name=pool.name, what="pool", id=pool.id)]
     return PoolPlan(
-        change=DELETE,
+        change="pool-delete",
         cluster=cluster,
         hosts=tuple(units),
         steps=(
@@ -323,7 +315,7 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
             f"scaler scale --pool {pool.name} --to {min(max(pool.target, wanted.min), wanted.max)}",
         )
     return PoolPlan(
-        change=AUTOSCALE,
+        change="pool-autoscale",
         cluster=cluster,
         hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
         steps=step_for("pool_autoscaling_set", [pool.name], when=not unchanged),
@@ -351,7 +343,7 @@ def add_masters(
             hint="add one more or one less, or use --allow-even",
         )
     return PoolPlan(
-        change=MASTERS,
+        change="add-master",
         cluster=cluster,
         hosts=tuple(PoolUnit(name=name, what="machine") for name in new),
         steps=step_for("cloud_masters_added", new),
@@ -360,3 +352,27 @@ def add_masters(
         on_failure="stop",
         wants=Wants(masters=total, before=len(existing)),
     )
+
+
+def suspend_rebalancing(plan: PoolPlan) -> PoolPlan:
+    """Return ``plan``, which terminates machines, with the suspension of zone rebalancing before its first cordon."""
+    at = next(at for at, spec in enumerate(plan.steps) if spec.step == "nodes_cordoned" or spec.has("terminates"))
+    suspend = step_for("pool_rebalancing_suspended", plan.hosts_of("terminates"))
+    return plan.model_copy(update={"steps": (*plan.steps[:at], *suspend, *plan.steps[at:])})
+
+
+def restart_round(done: Sequence[StepSpec], nodes: Sequence[str], pools: Sequence[str]) -> tuple[StepSpec, ...]:
+    """Return the first steps of a run that continues a replacement at the round of ``nodes``, after ``done``."""
+    # Each run resumes the rebalancing of zones at its end.
+    suspended = any(spec.step == "pool_rebalancing_suspended" for spec in done)
+    return (*step_for("pool_grown", (*nodes, *pools)), *step_for("pool_rebalancing_suspended", nodes, when=suspended))
+
+
+def await_masters(plan: PoolPlan) -> tuple[StepSpec, ...]:
+    """Return the step that resumes ``plan``: it skips machines that are masters already, and waits for all of them."""
+    return step_for("cloud_masters_added", (host.name for host in plan.hosts))
+
+
+def await_deletion(plan: PoolPlan) -> tuple[StepSpec, ...]:
+    """Return the step that resumes ``plan`` while the cloud deletes its pool."""
+    return step_for("pool_deleted", [plan.hosts[-1].name])

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import pools, rebalancing, recipes, remove_nodes, scale
 from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
 from scaler.errors import ConflictError, InputError
 from scaler.model.pools import Operation
-from scaler.plan.plan import Drain, StepSpec
+from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -20,6 +21,14 @@ if TYPE_CHECKING:
     from scaler.plan.pool_plan import Wants
 
 
+class ResumedRun(NamedTuple):
+    """The ``run`` that is resumed, among ``all_runs`` of its cluster."""
+
+    run: Run
+    all_runs: Sequence[Run]
+    progress: Callable[[str], None]
+
+
 def plan_resume(
     session: CloudSession, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]
 ) -> PoolPlan:
@@ -27,83 +36,93 @@ def plan_resume(
     intended = run.must_be_understood()
     if not isinstance(intended, PoolPlan):
         raise InputError(f"run {run.name} changed hosts of a self-managed cluster")
-    if intended.wants.replacement:
-        return replacements.plan_rest(session, run, intended, all_runs).model_copy(update={"resumes": run.name})
+    if not intended.kind.replan:
+        raise InputError(f"{intended.change} cannot be resumed")
     others = history.changed_later(run, all_runs)
-    if others and set(others) >= {host.name for host in intended.hosts}:
+    # A replacement has its own rules for that.
+    if not intended.wants.replacement and others and set(others) >= {host.name for host in intended.hosts}:
         later = ", ".join(sorted(set(others.values())))
         raise InputError(f"run {run.name} was taken over by {later}", hint=f"see scaler runs show {later}")
-    rest = _plan_rest(session, intended, run, set(others), progress).model_copy(update={"resumes": run.name})
-    return rebalancing.with_warning(session, rest)
+    rest = resolve_name(f"scaler.{intended.kind.replan}")(session, intended, ResumedRun(run, all_runs, progress))
+    return rebalancing.with_warning(session, rest.model_copy(update={"resumes": run.name}))
 
 
-def _plan_rest(
-    session: CloudSession, plan: PoolPlan, run: Run, others: set[str], progress: Callable[[str], None]
-) -> PoolPlan:
-    wants, drain = plan.wants, plan.drain or Drain()
-    if plan.change == recipes.GROW:
-        pool = session.find(wants.pool)
-        if pool.target not in {wants.before, wants.size}:
-            raise ConflictError(
-                f"pool {pool.name} was to have {wants.size} nodes in place of {wants.before}, now it has {pool.target}",
-                hint=f"it was changed since; set the size: scaler scale --pool {pool.name} --to {wants.size}",
-            )
-        # Use the absolute size that was meant then: another "+3" would add more nodes.
-        options = scale.ScaleOptions(
-            wants.autoscaler,
-            plan.on_failure == "undo",
-            provider_picks=wants.provider_picks,
-            drain=drain,
-            verify=wants.verify is not None,
-            earlier_verify=wants.verify,
-            earlier_nodes=_known_nodes(run, wants),
-        )
-        rest = scale.prepare(
-            session, wants.pool, str(wants.size), options, progress=progress, begun=_last_operation(run, "set-size")
-        )
-        # A rollback restores the size from before the first run.
-        return rest.wanting(had=wants.had)
-    if plan.change == recipes.SHRINK:
-        at_once = max((len(s.hosts) for s in plan.steps if s.step == "pool_instances_removed"), default=1)
-        names = [host.name for host in plan.hosts if host.name not in others]
-        rest = remove_nodes.prepare(
-            session,
-            names,
-            drain,
-            max_unavailable=at_once,
-            autoscaler=wants.autoscaler,
-            progress=progress,
-            known=wants.machines,
-        )
-        return rest.model_copy(
-            update={"warnings": (*rest.warnings, *_replacement_warnings(session, wants, rest.wants))}
-        )
-    if plan.change == recipes.CREATE and wants.spec:
-        creation = pools.create(session, wants.spec, like=wants.pool, verify=wants.verify is not None, resuming=True)
-        return creation.wanting(there=_known_nodes(run, wants))
-    if plan.change == recipes.DELETE:
-        return _plan_rest_of_deletion(session, plan, drain)
-    if plan.change == recipes.AUTOSCALE and wants.autoscaling:
-        bounds = wants.autoscaling
-        # A cloud without an autoscaler also has ``on=False``, but the run did not request that.
-        off = not bounds.on and "autoscaler" in session.cloud.offers
-        return pools.autoscale(session, wants.pool, low=bounds.min, high=bounds.max, off=off)
-    if plan.change == recipes.MASTERS:
-        # The step skips machines that are masters already, and waits for all of them.
-        step = StepSpec(step="cloud_masters_added", hosts=tuple(host.name for host in plan.hosts))
-        return plan.model_copy(update={"steps": (step,), "without_api": False})
-    raise InputError(f"{plan.change} cannot be resumed")
+def replan_replacement(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
+    """Plan the rest of the replacement of a pool or a node."""
+    return replacements.plan_rest(session, resumed.run, plan, resumed.all_runs)
 
 
-def _plan_rest_of_deletion(session: CloudSession, plan: PoolPlan, drain: Drain) -> PoolPlan:
+def replan_size(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
+    """Plan the absolute size that was meant then: another "+3" would add more nodes."""
+    wants, pool = plan.wants, session.find(plan.wants.pool)
+    if pool.target not in {wants.before, wants.size}:
+        raise ConflictError(
+            f"pool {pool.name} was to have {wants.size} nodes in place of {wants.before}, now it has {pool.target}",
+            hint=f"it was changed since; set the size: scaler scale --pool {pool.name} --to {wants.size}",
+        )
+    options = scale.ScaleOptions(
+        wants.autoscaler,
+        plan.on_failure == "undo",
+        provider_picks=wants.provider_picks,
+        drain=plan.drain or Drain(),
+        verify=wants.verify is not None,
+        earlier_verify=wants.verify,
+        earlier_nodes=_known_nodes(resumed.run, wants),
+    )
+    begun = _last_operation(resumed.run, "set-size")
+    rest = scale.prepare(session, wants.pool, str(wants.size), options, progress=resumed.progress, begun=begun)
+    # A rollback restores the size from before the first run.
+    return rest.wanting(had=wants.had)
+
+
+def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
+    """Plan the removal of the nodes that no later run has taken over."""
+    others = history.changed_later(resumed.run, resumed.all_runs)
+    rest = remove_nodes.prepare(
+        session,
+        [host.name for host in plan.hosts if host.name not in others],
+        plan.drain or Drain(),
+        max_unavailable=max(map(len, plan.batches("terminates")), default=1),
+        autoscaler=plan.wants.autoscaler,
+        progress=resumed.progress,
+        known=plan.wants.machines,
+    )
+    return rest.model_copy(
+        update={"warnings": (*rest.warnings, *_replacement_warnings(session, plan.wants, rest.wants))}
+    )
+
+
+def replan_creation(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
+    """Plan the creation of the pool, or only the wait for its nodes."""
+    wants = plan.wants
+    if not wants.spec:
+        raise InputError(f"run {resumed.run.name} cannot be resumed: its journal lacks the new pool")
+    creation = pools.create(session, wants.spec, like=wants.pool, verify=wants.verify is not None, resuming=True)
+    return creation.wanting(there=_known_nodes(resumed.run, wants))
+
+
+def replan_autoscaling(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
+    """Plan the same limits again."""
+    if not (bounds := plan.wants.autoscaling):
+        raise InputError(f"run {resumed.run.name} cannot be resumed: its journal lacks the limits")
+    # A cloud without an autoscaler also has ``on=False``, but the run did not request that.
+    off = not bounds.on and "autoscaler" in session.cloud.offers
+    return pools.autoscale(session, plan.wants.pool, low=bounds.min, high=bounds.max, off=off)
+
+
+def replan_masters(_session: CloudSession, plan: PoolPlan, _resumed: ResumedRun) -> PoolPlan:
+    """Plan the addition of the same machines again."""
+    return plan.model_copy(update={"steps": recipes.await_masters(plan), "without_api": False})
+
+
+def replan_deletion(session: CloudSession, plan: PoolPlan, _resumed: ResumedRun) -> PoolPlan:
+    """Plan the deletion again, unless the cloud has begun or finished it."""
     pool = session.cloud.pool(plan.wants.pool)
     if pool is not None and pool.state != "deleting":
-        return pools.delete(session, pool.id, drain)
-    remaining = (StepSpec(step="pool_deleted", hosts=(plan.hosts[-1].name,)),)
+        return pools.delete(session, pool.id, plan.drain or Drain())
+    steps = recipes.await_deletion(plan) if pool else ()
     units = tuple(host for host in plan.hosts if host.what == "pool")
-    return plan.model_copy(
-        update={"hosts": units, "steps": remaining if pool else (), "identities": {}, "pods": (), "without_api": False}
-    )
+    return plan.model_copy(update={"hosts": units, "steps": steps, "identities": {}, "pods": (), "without_api": False})
 
 
 def _replacement_warnings(session: CloudSession, first: Wants, rest: Wants) -> list[str]:

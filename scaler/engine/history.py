@@ -24,7 +24,9 @@ from scaler.engine.undo import commit_reason, has_undo
 from scaler.errors import InputError
 from scaler.gateways.kube import journals
 from scaler.model.status import RunSnapshot
-from scaler.plan.plan import RESUMED_IN_PLACE, AnyPlan, Plan
+from scaler.plan.catalog.changes import UNKNOWN, ChangeEntry, find_change
+from scaler.plan.catalog.steps import STEPS, has_tag
+from scaler.plan.plan import AnyPlan, Plan
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -37,7 +39,6 @@ if TYPE_CHECKING:
 
 # The journal format that this scaler writes and can resume.
 VERSION = 1
-ROLLBACK, ABANDON = "rollback", "abandon"
 _RUN_AGAIN = "run the original command again: it continues from the cluster's state"
 
 
@@ -62,6 +63,7 @@ class Run:
     settled: bool = False
     count: int = 0
     change: str = "?"
+    kind: ChangeEntry = UNKNOWN
     plan: AnyPlan | None = None
     first: Event | None = None
     last: Event | None = None
@@ -86,7 +88,7 @@ class Run:
             (self.failed if event.kind == "host-failed" else self.left).update(
                 dict.fromkeys(event.hosts, event.message)
             )
-        elif event.kind == "host-undone" or (event.kind == "run-ended" and self.change == ROLLBACK):
+        elif event.kind == "host-undone" or (event.kind == "run-ended" and self.is_rollback):
             self.undone.update(event.hosts)
         if event.kind == "run-ended":
             self.end = event
@@ -97,6 +99,7 @@ class Run:
             self.problem = f"{self.path} has no beginning"
             return event
         self.change = str(event.data.get("change") or "?")
+        self.kind = find_change(self.change, of_pools="wants" in event.data)
         try:
             plan = (PoolPlan if "wants" in event.data else Plan).model_validate(event.data)
         except ValidationError as e:
@@ -150,14 +153,19 @@ class Run:
         return self.first.continues if self.first else None
 
     @property
+    def is_rollback(self) -> bool:
+        """Return whether the run rolls back another run."""
+        return self.kind.effect == "undoes-run"
+
+    @property
     def resumes(self) -> str:
         """Return the run that this run resumes; empty if none."""
-        return self.plan.resumes if self.plan and self.change != ABANDON else ""
+        return self.plan.resumes if self.plan and not self.abandons else ""
 
     @property
     def abandons(self) -> str:
         """Return the run that this run gives up; empty if none."""
-        return self.plan.resumes if self.plan and self.change == ABANDON else ""
+        return self.plan.resumes if self.plan and self.kind.effect == "ends-run" else ""
 
     @property
     def status(self) -> str:
@@ -198,7 +206,7 @@ class Run:
         For a failed run, hosts on which no step was started are left out, if its journal is complete. Only the steps of
         this run count; for those of the earlier runs that it continued, see ``chains``.
         """
-        if self.plan is None or self.running or self.change == ROLLBACK:
+        if self.plan is None or self.running or self.is_rollback:
             return set()
         hosts = set(self.hosts) - self.finished - self.undone
         if self.status != "failed" or self.problem:
@@ -208,12 +216,20 @@ class Run:
     def _needs_no_undo(self, name: str) -> bool:
         """Return whether the host failed, and none of the steps that were started there needs an undo."""
         undoes = self.plan is not None and self.plan.on_failure != "stop"
-        needs_undo = has_undo([step for step in self.begun[name] if step in steps.MODULES])
+        needs_undo = has_undo([step for step in self.begun[name] if step in STEPS])
         return undoes and name in self.failed and name not in self.left and not needs_undo
 
     def steps_to_undo(self, host: str) -> set[str]:
         """Return the steps started on ``host`` that may need an undo."""
-        return {step for step in self.begun.get(host, ()) if step not in steps.MODULES or has_undo([step])}
+        return {step for step in self.begun.get(host, ()) if step not in STEPS or has_undo([step])}
+
+    def why_undeclared(self, host: str) -> str:
+        """Return why nothing is undone on ``host``, if a journal from the cluster has a step that its change lacks."""
+        declared = self.plan.declared_steps(host) if self.plan else ()
+        foreign = [step for step in self.begun.get(host, ()) if self.is_copy and step not in declared]
+        return (
+            f"the journal in the cluster has the step {foreign[0]}, which is no part of this change" if foreign else ""
+        )
 
     def undo_started(self, host: str) -> set[str]:
         """Return the steps on ``host`` whose undo was started."""
@@ -241,7 +257,7 @@ class Run:
                 f"run {self.name}: its journal has format {version}, this scaler resumes format {VERSION} only",
                 hint=self.repair_hint,
             )
-        unknown = sorted({spec.step for spec in self.plan.steps} - steps.MODULES.keys())
+        unknown = sorted({spec.step for spec in self.plan.steps} - STEPS.keys())
         if unknown:
             raise InputError(f"run {self.name}: this scaler has no step {', '.join(unknown)}", hint=self.repair_hint)
         return self.plan
@@ -341,10 +357,10 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
             _roll_back_chain(chain, run, host)
     elif run.abandons and not planned:
         del chain[-len(_with_same_goal(chain[-1].plan, host, chain)) :]
-    elif plan.keeps_in_place(host) and plan.change not in RESUMED_IN_PLACE:
+    elif plan.keeps_in_place(host) and plan.kind.effect != "maintenance":
         return
     elif not planned or host in run.finished:
-        _end_chain(chain, plan.change)
+        _end_chain(chain, plan.kind)
     elif run.running or host in run.incomplete:
         chain += [] if run.settled else [run]
     else:
@@ -368,9 +384,9 @@ def _roll_back_chain(chain: list[Run], rollback: Run, host: str) -> None:
             del chain[-len(own_runs) :]
 
 
-def _end_chain(chain: list[Run], change: str) -> None:
+def _end_chain(chain: list[Run], change: ChangeEntry) -> None:
     """Remove the runs that a finished ``change`` completes; a reboot, for example, does not complete a removal."""
-    while chain and (change not in RESUMED_IN_PLACE or chain[-1].change == change):
+    while chain and (change.effect != "maintenance" or chain[-1].kind is change):
         chain.pop()
 
 
@@ -427,6 +443,8 @@ class EarlierRuns:
                 run.must_be_understood()
             except InputError as e:
                 return e.message
+            if why := run.why_undeclared(host):
+                return why
         for step in self.begun(host):
             found = steps.find(step)
             if found.commits:
@@ -434,7 +452,8 @@ class EarlierRuns:
                 return found.commits if done else f"it may be done: {found.title}; the next run finds out"
         # If the new plan lacks steps that these runs started, another machine may have resumed and completed them.
         further = set().union(*(run.steps_to_undo(host) for run in self.runs[host])) - set(self.planned[host])
-        further.discard("hosts_powered_on")  # no sign of that: a host that runs by now needs no such step
+        # A host that runs by now is not powered on again, so the lack of that step means nothing.
+        further = {step for step in further if not has_tag(step, "powers-on")}
         return "its state is ahead of this machine's runs; runs rollback checks it first" if further else ""
 
     def restore_into(self, context: RunContext) -> None:
@@ -474,7 +493,7 @@ class History:
             if run.plan is None:
                 continue
             self._followers[run.plan.rolls_back or run.plan.resumes].append(run)
-            if run.change != ROLLBACK:
+            if not run.is_rollback:
                 self._changed |= dict.fromkeys(run.hosts if run.problem else run.begun, run)
                 self._finished |= {host: run for host in run.finished if not run.plan.keeps_in_place(host)}
 
@@ -487,7 +506,7 @@ class History:
         for host in run.hosts:
             last = self._changed.get(host, run)
             for later in self._followers.get(run.name, ()):
-                takes_over = later.change != ROLLBACK or later.status == "done" or host in later.undone
+                takes_over = not later.is_rollback or later.status == "done" or host in later.undone
                 if takes_over and later.order > last.order:
                     last = later
             if (run.name, host) in self._chained:
@@ -522,7 +541,7 @@ class History:
     def busy_hosts(self, run: Run) -> set[str]:
         """Return the incomplete hosts of ``run``, without those that a reboot or a renewal has not reached."""
         hosts = self.incomplete_hosts(run)
-        if run.change not in RESUMED_IN_PLACE or run.problem:
+        if run.kind.effect != "maintenance" or run.problem:
             return hosts
         return {host for host in hosts if any(host in each.begun for each in self._chains[host])}
 

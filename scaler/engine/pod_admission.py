@@ -12,7 +12,6 @@ from scaler.model.machine_pools import labels_and_taints
 from scaler.model.state import Taint
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
-from scaler.plan.recipes.remove_node import CHECK
 from scaler.steps.workers import startup_taint
 from scaler.verify import admission
 from scaler.verify.manifests import CORDON
@@ -102,19 +101,19 @@ def _refusal(error: RefusedError, way_out: str = "") -> PreflightError:
 
 
 def _joins_before_drain(plan: AnyPlan) -> bool:
-    steps = [spec.step for spec in plan.steps]
-    return not {"join_verified", "replacements_verified"}.isdisjoint(steps[: steps.index(CHECK)])
+    first = next(spec for spec in plan.steps if spec.has("smoke-tests", "checks-pod-start"))
+    return first.has("smoke-tests")
 
 
 def _needed(session: Connected, plan: AnyPlan) -> admission.Needed | None:
     """Return the test pods that the plan starts; None if there are none, or if there is no cluster to try them on."""
     if plan.creates_cluster or plan.without_api:
         return None
-    settings, steps = session.cluster.settings, {spec.step for spec in plan.steps}
+    settings, drains = session.cluster.settings, bool(plan.batches("checks-pod-start"))
     joining: list[tuple[Taint, ...]] = []
     if isinstance(plan, Plan):
         # Masters join one at a time, workers together.
-        together = max((spec.hosts for spec in plan.steps if spec.step == "join_verified"), key=len, default=())
+        together = max(plan.batches("smoke-tests"), key=len, default=())
         tainted = startup_taint.choose_nodes(session.kube, plan)
         for name in together:
             hold = (startup_taint.TAINT, CORDON) if name in tainted else (CORDON,)
@@ -122,4 +121,4 @@ def _needed(session: Connected, plan: AnyPlan) -> admission.Needed | None:
             joining.append((*hold, *(Taint.model_validate(taint.model_dump()) for taint in taints)))
     elif isinstance(plan, PoolPlan) and plan.wants.verify:
         joining = [()] * max((plan.wants.size or 0) - len(plan.wants.verify.before), 1)
-    return admission.Needed(settings.verify_image, joining, CHECK in steps) if joining or CHECK in steps else None
+    return admission.Needed(settings.verify_image, joining, drains) if joining or drains else None

@@ -108,7 +108,7 @@ class Runner(Protocol):
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
         context.warn(pod_admission.must_admit(self, plan, run))
-        before = history.earlier_runs(plan, history.runs(self.name) if plan.can_roll_back else ())
+        before = history.earlier_runs(plan, () if plan.of_pools else history.runs(self.name))
         before.restore_into(context)
         return self.journalled(plan, run, context, observers, Engine.run, before)
 

@@ -10,6 +10,7 @@ from scaler.jobs.history import CertificateExpiry, Health
 from scaler.jobs.model import DAYS
 from scaler.model.cloud_status import CloudStatus
 from scaler.model.status import Status
+from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -95,9 +96,9 @@ def _change_of_run(plan: Mapping[str, Any]) -> NodeChange:
     acted_on = _acted_on(plan)
     hosts = [host["name"] for host in plan.get("hosts") or () if host["name"] in acted_on]
     if plan.get("reboot"):
-        drained = (len(step["hosts"]) for step in plan["steps"] if step["step"] == "nodes_drained")
+        drained = (len(step["hosts"]) for step in plan["steps"] if has_tag(step["step"], "drains"))
         return NodeChange(rebooted=len(hosts), down=max(drained, default=0))
-    if any(step["step"] == "hosts_fenced" for step in plan.get("steps") or ()):
+    if any(has_tag(step["step"], "fences") for step in plan.get("steps") or ()):
         # A host is fenced only to be replaced.
         return NodeChange(added=len(hosts), removed=len(hosts))
     if not plan.get("leaves"):

@@ -15,19 +15,13 @@ if TYPE_CHECKING:
     from scaler.jobs.model import Job
     from scaler.plan.plan import AnyPlan
 
-# The changes that an action makes, if it is not only the one of its own name.
-_CHANGES = {
-    "scale": {"scale", "add-node", "remove-node"},
-    "certs": {"certs renew"},
-    "repair": {"repair", "reboot", "replace-node"},
-}
 _DRAIN_OPTIONS = ("force", "delete_emptydir_data", "allow_pending")
 
 
 def why_foreign(job: Job, plan: AnyPlan) -> str:
     """Return why ``job`` cannot have made ``plan``; empty if it can."""
     action = job.action
-    if not action.makes_run or plan.change not in _CHANGES.get(action.do, {action.do}):
+    if not action.makes_run or action.do not in plan.kind.job_actions:
         return f"it is a run of {plan.change}"
     named = getattr(action, "hosts", ())
     if named and (others := [host.name for host in plan.hosts if host.name not in named]):
@@ -40,6 +34,6 @@ def why_foreign(job: Job, plan: AnyPlan) -> str:
     if isinstance(action, Scale) and isinstance(action.size, str):
         if change.added > max(0, action.change) or change.removed > max(0, -action.change):
             return f"it adds {change.added} and removes {change.removed} nodes"
-    elif isinstance(plan, PoolPlan) and plan.change == "scale" and plan.wants.size != getattr(action, "to", None):
+    elif isinstance(plan, PoolPlan) and plan.wants.size not in {None, getattr(action, "to", None)}:
         return f"it scales a pool to {plan.wants.size}"
     return guards.exceeds_max_change(job.guards, change)

@@ -15,18 +15,14 @@ from scaler.model.node_marks import Marks
 from scaler.model.preparation import Preparation
 from scaler.model.worker_model import WorkerModel
 from scaler.plan.candidates import Candidates, Effect
+from scaler.plan.catalog.changes import ChangeEntry, find_change
+from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.pods import Leaving
 from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-# The changes that neither add nor remove hosts, and yet leave them incomplete if they are interrupted.
-RESUMED_IN_PLACE = frozenset({"certs renew", "reboot"})
-# The commands that add hosts to a group, and that remove them from it.
-ADD_COMMANDS = {"workers": "add-node", "masters": "add-master", "etcd": "add-etcd"}
-REMOVE_COMMANDS = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
+    from collections.abc import Collection, Iterable
 
 
 class FromModel(Value):
@@ -73,7 +69,7 @@ class NodeEntries(Value):
 
 
 class StepSpec(Value):
-    """One step of a plan: its name (a key of ``scaler.steps.MODULES``), its hosts, and the ``hooks`` it runs."""
+    """One step of a plan: its name in the catalog, its hosts, and the ``hooks`` it runs."""
 
     step: str
     hosts: tuple[str, ...]
@@ -83,6 +79,10 @@ class StepSpec(Value):
     def __hash__(self) -> int:
         """Hash without ``preparations``, which is a dict."""
         return hash((self.step, self.hosts))
+
+    def has(self, *tags: Tag) -> bool:
+        """Return whether the catalog gives the step one of ``tags``."""
+        return has_tag(self.step, *tags)
 
 
 class Drain(Value):
@@ -175,22 +175,39 @@ class AnyPlan(AliasedValue):
     identities: dict[str, RecordedIdentity] = Field(default={}, validation_alias="seen", serialization_alias="seen")
     pods: tuple[Leaving, ...] = ()
     allow_untested: bool = Field(default=False, exclude_if=lambda value: not value)
-    # Whether `scaler runs rollback` can roll back a run of this kind of plan.
-    can_roll_back: ClassVar[bool] = True
+    of_pools: ClassVar[bool] = False
+
+    @property
+    def kind(self) -> ChangeEntry:
+        """Return the entry of the plan's change in the catalog."""
+        return find_change(self.change, of_pools=self.of_pools)
+
+    def batches(self, *tags: Tag) -> list[tuple[str, ...]]:
+        """Return the hosts of each step that has one of ``tags``, in the plan's order."""
+        return [spec.hosts for spec in self.steps if spec.has(*tags)]
+
+    def hosts_of(self, *tags: Tag) -> list[str]:
+        """Return the names of the hosts that get a step with one of ``tags``, each name once."""
+        return list(dict.fromkeys(name for batch in self.batches(*tags) for name in batch))
+
+    def declared_steps(self, name: str) -> Collection[str]:  # noqa: ARG002 - all units of a pool's plan are alike
+        """Return the steps that the catalog allows on the host called ``name``."""
+        return self.kind.steps
 
     @property
     def creates_cluster(self) -> bool:
         """Return whether the plan creates the cluster; a rollback would delete it, and is refused."""
-        return self.change == "init"
+        return self.kind.effect == "new-cluster"
 
     def next_commands(self, run: str, *, undoable: bool = True) -> str:
         """Return the commands with which an operator can continue or roll back the incomplete ``run`` of this plan.
 
         Unless it is ``undoable``, all its incomplete hosts are past a step that cannot be undone.
         """
-        resume = f"scaler runs resume {run}"
-        back = undoable and self.can_roll_back and not self.creates_cluster
-        return f"{resume}, or scaler runs rollback {run}" if back else resume
+        if self.rolls_back:
+            return f"scaler runs rollback {self.rolls_back}"
+        resume = f"scaler runs resume {run}" if self.kind.replan else "run the same command again"
+        return f"{resume}, or scaler runs rollback {run}" if undoable and self.kind.rollback_by else resume
 
     def intent_for(self, name: str) -> tuple[str, ...]:
         """Return what the plan does with host ``name``; a later plan that returns the same continues this one."""
@@ -259,6 +276,11 @@ class Plan(AnyPlan):
     skipped: dict[str, str] = Field(default={}, exclude=True)
 
     @property
+    def result(self) -> str:
+        """Return the state of the hosts afterwards, if the change names one; only some runs of a repair reboot."""
+        return "rebooted" if self.reboot else self.kind.result
+
+    @property
     def named_hosts(self) -> set[str]:
         """Return the names of the plan's hosts and candidates."""
         return {*(host.name for host in self.hosts), *self.candidates}
@@ -277,7 +299,7 @@ class Plan(AnyPlan):
         A host that was permanently lost in the meantime is removed by other steps, so the result is another one, too.
         """
         address = str(self.host(name).address)
-        if self.change in RESUMED_IN_PLACE:
+        if self.kind.effect == "maintenance":
             return (self.change, address)
         if self.removes_from and name not in self.joins:
             return ("leaves", self.removes_from, address, "dead" if name in self.dead else "living")
@@ -286,6 +308,14 @@ class Plan(AnyPlan):
     def keeps_in_place(self, name: str) -> bool:
         """Return whether the plan neither adds nor removes the host called ``name``."""
         return not self.removes_from and not self.adds_to and any(host.name == name for host in self.hosts)
+
+    def declared_steps(self, name: str) -> Collection[str]:
+        """Return the steps that the catalog allows on the host called ``name``; none if its group is the wrong one."""
+        if self.removes_from and name not in self.joins:
+            return self.kind.leave_steps if self.removes_from == self.kind.group else ()
+        if self.adds_to:
+            return self.kind.join_steps if self.adds_to == self.kind.group else ()
+        return self.kind.steps
 
     @property
     def joining(self) -> list[Host]:

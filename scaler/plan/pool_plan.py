@@ -131,13 +131,7 @@ class PoolPlan(AnyPlan):
     hosts: tuple[PoolUnit, ...]
     wants: Wants
     sizing: Sizing | None = Field(default=None, exclude_if=lambda value: value is None)
-    # Terminated instances cannot be restored, and new ones may already run workloads.
-    can_roll_back: ClassVar[bool] = False
-
-    def next_commands(self, run: str, *, undoable: bool = True) -> str:
-        """Return the commands that continue the incomplete ``run``; a replacement is rolled back by a new plan."""
-        resume = super().next_commands(run)
-        return f"{resume}, or scaler runs rollback {run}" if undoable and self.wants.replacement else resume
+    of_pools: ClassVar[bool] = True
 
     def wanting(self, **changes: object) -> PoolPlan:
         """Return this plan with ``changes`` to its ``wants``."""

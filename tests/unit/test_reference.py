@@ -18,6 +18,7 @@ from scaler.cloud import providers
 from scaler.discovery import find_modules
 from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
+from scaler.plan.catalog.steps import STEPS
 from scaler.steps.context import NoUndo
 from scaler.verify import checks as verify_checks
 
@@ -102,14 +103,14 @@ def test_every_verb_of_the_lab_is_explained() -> None:
 
 def test_every_step_has_its_heading_and_undo() -> None:
     sections = _sections("steps.md")
-    assert {heading.strip("`") for heading in sections if heading != "Steps"} == set(steps.MODULES)
+    assert {heading.strip("`") for heading in sections if heading != "Steps"} == set(STEPS)
     assert {heading for heading, text in sections.items() if heading != "Steps" and "\nUndo: " not in text} == set()
 
 
 def test_a_step_that_can_be_rolled_back_says_so() -> None:
     sections = _sections("steps.md")
-    nothing = {name for name in set(steps.MODULES) if "\nUndo: none." in sections[f"`{name}`"]}
-    assert nothing == {name for name in set(steps.MODULES) if isinstance(steps.find(name), NoUndo)}
+    nothing = {name for name in set(STEPS) if "\nUndo: none." in sections[f"`{name}`"]}
+    assert nothing == {name for name in set(STEPS) if isinstance(steps.find(name), NoUndo)}
 
 
 @pytest.mark.parametrize("name", sorted(PREFLIGHT))

@@ -11,6 +11,7 @@ import pytest
 
 import scaler
 from scaler import steps
+from scaler.plan.catalog.steps import STEPS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -86,7 +87,7 @@ def test_no_coined_word_is_in_the_name_of_a_test() -> None:
     assert [f"{path.relative_to(ROOT)}::{name}" for path, name in names if COINED.search(name.replace("_", " "))] == []
 
 
-@pytest.mark.parametrize("name", steps.MODULES)
+@pytest.mark.parametrize("name", STEPS)
 def test_the_manual_has_the_title_that_a_step_prints(name: str) -> None:
     section = (ROOT / "docs/reference/steps.md").read_text("utf-8").partition(f"## `{name}`")[2]
     assert section.split("**")[1].replace("`", "") == f"{steps.find(name).title}."

@@ -14,8 +14,8 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
 from scaler.model import versions
 from scaler.plan import etcd_versions
+from scaler.plan.catalog.changes import ADD_COMMANDS
 from scaler.plan.membership import RowKind
-from scaler.plan.plan import ADD_COMMANDS
 from scaler.plan.recipes.add_master import MasterBuild
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership

@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
-_SETS_BACKENDS = {"balancers_updated", "balancers_without"}
-
 
 @contextmanager
 def as_preflight_error() -> Iterator[None]:
@@ -42,7 +40,7 @@ def explain_outage(context: StepContext) -> None:
 
 def uses_balancers(plan: Plan) -> bool:
     """Return whether ``plan`` changes backends, or disables a master for new certificates."""
-    return changes_balancers(plan) or any(spec.step == "control_plane_certs_renewed" for spec in plan.steps)
+    return changes_balancers(plan) or bool(plan.renewal and plan.batches("disables-backend"))
 
 
 def inspect(context: StepContext) -> list[str]:
@@ -59,7 +57,7 @@ def inspect(context: StepContext) -> list[str]:
     if not stale:
         return warnings
     message = f"the backends of {stale} differ from the masters"
-    if any(spec.step in _SETS_BACKENDS for spec in plan.steps):
+    if plan.batches("sets-backends"):
         return [*warnings, f"{message}; this run updates them"]
     update = f"update them: {repair.command(plan, cluster)}"
     if plan.renewal:

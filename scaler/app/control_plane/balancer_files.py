@@ -18,14 +18,13 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
-_STEPS = {"balancers_updated", "balancers_without", "etcd_lists_rolled"}
 # Nodes have the same file, so some of them show its path.
 _READ = 3
 
 
 def changes_balancers(plan: Plan) -> bool:
     """Return whether a step of ``plan`` may write the configuration of load balancers."""
-    return any(spec.step in _STEPS for spec in plan.steps)
+    return bool(plan.batches("sets-backends", "restarts-api-servers"))
 
 
 def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
@@ -48,7 +47,7 @@ def must_be_kept(context: StepContext, ssh: Ssh, edited: Collection[str]) -> Non
     """Raise PreflightError if a load balancer on the ``edited`` hosts refuses the masters that the plan leaves."""
     plan, cluster = context.plan, context.cluster
     driver, leaving = lb.driver_for(cluster.settings.loadbalancer), plan.leaving
-    names = {name for spec in plan.steps if spec.step == "balancers_rehearsed" for name in spec.hosts}
+    names = plan.hosts_of("validates-backends")
     masters = [host for host in (*cluster.masters, *map(plan.host, sorted(names))) if host not in leaving]
     balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in edited]
     # Before init there is no CA, and a validation needs none.

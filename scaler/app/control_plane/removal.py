@@ -27,7 +27,7 @@ from scaler.gateways.parallel import Threads
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
 from scaler.plan import health, quorum
-from scaler.plan.plan import REMOVE_COMMANDS
+from scaler.plan.catalog.changes import REMOVE_COMMANDS
 from scaler.plan.recipes import remove_master
 from scaler.plan.recipes.remove_master import Removal
 from scaler.plan.refused import must_be_possible

@@ -23,7 +23,7 @@ from scaler.gateways.ssh import LoginError, is_away, on_each
 from scaler.model.names import NUMBER_OR_SHARE
 from scaler.model.summaries import as_lines, host_list
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
-from scaler.plan.recipes import reboot, together
+from scaler.plan.recipes import reboot
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -211,13 +211,11 @@ def _plan(
 ) -> Plan:
     """Return the plan that reboots the worker, or else fences or replaces it. ``excluded`` hosts never join."""
     host, node, again, answers = worker
-    steps: tuple[str, ...] = ("reboot_requested", "hosts_booted")
     if again:
         if answers or _is_off(session, host):
             request = replace.WorkerReplacement(host.name, drain=how.drain, dead=not answers, excluded=excluded)
             return replace.prepare(session, request, progress=progress)
         replace.spares(session, host, excluded)
-        steps = ("hosts_fenced",)
     old = {} if answers else {host.name: node.status.info.boot_id}
     cut = "" if answers else " and does not answer SSH, so its power is cut without a shutdown"
     then = "then it is replaced" if again else "if it does not recover, it is replaced"
@@ -225,7 +223,7 @@ def _plan(
         change=reboot.REPAIR,
         cluster=session.cluster.name,
         hosts=(host,),
-        steps=together([host.name], *steps),
+        steps=reboot.repair_steps(host.name, fence=again),
         warnings=(f"{host.name} is not Ready ({node.why_not_ready}){cut}; {then}",),
         on_failure="stop",
         adds_to="",

@@ -73,8 +73,7 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
             "another machine began this reboot, and the shared journal does not have the command of its --run",
             hint=f"continue with: scaler reboot {' '.join(n for n in names if n not in done)} --run COMMAND",
         )
-    drained = {name for spec in plan.steps if spec.step == "nodes_drained" for name in spec.hosts}
-    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(drained))
+    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of("drains")))
     rest = _plan(session, request, runs, done, progress)
     return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})
 

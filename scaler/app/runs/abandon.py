@@ -12,7 +12,8 @@ from scaler.engine import history, same_cluster
 from scaler.engine.runner import new_run_id
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import nodes
-from scaler.plan.plan import ADD_COMMANDS, REMOVE_COMMANDS, Plan
+from scaler.plan.catalog.changes import ABANDON, ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan, Wants
 from scaler.steps.etcd.health import peer_url
 from scaler.steps.host_identity import LEAVING_ANNOTATION
@@ -53,12 +54,10 @@ def prepare(session: Runner, run: Run, all_runs: Sequence[Run]) -> Abandonment:
     plan: AnyPlan
     if isinstance(session, Session) and isinstance(intended, Plan):
         _must_leave_no_member(session, run, intended, busy)
-        plan = Plan(change=history.ABANDON, cluster=session.name, hosts=(), steps=(), adds_to="", resumes=run.name)
+        plan = Plan(change=ABANDON, cluster=session.name, hosts=(), steps=(), adds_to="", resumes=run.name)
         later = {name: _still_needed(session.cluster, intended, intended.host(name)) for name in busy}
     else:
-        plan = PoolPlan(
-            change=history.ABANDON, cluster=session.name, hosts=(), steps=(), wants=Wants(), resumes=run.name
-        )
+        plan = PoolPlan(change=ABANDON, cluster=session.name, hosts=(), steps=(), wants=Wants(), resumes=run.name)
         later = dict.fromkeys(busy, "sizes and autoscaling limits stay as the run left them: scaler pool list")
     same_cluster.must_match(session.cluster, plan)
     for name in cordoned:
@@ -100,12 +99,8 @@ def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collecti
 def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> str:
     """Return what ``plan`` has left undone on ``host``, with the command that does it."""
     name = host.name
-    if plan.renewal:
-        return f"its services may still use their old certificates: scaler certs renew {name}"
-    if plan.reboot and name in cluster.control_plane:
-        return f"it may be out of service; a complete reboot puts it back: scaler reboot {name}"
-    if plan.reboot:
-        return f"if the host is lost: scaler replace-node {name} --dead"
+    if advice := plan.kind.abandon_advice:
+        return advice[-1 if name in cluster.control_plane else 0].format(host=name)
     if plan.removes(host):
         dead = " --dead" if name in plan.dead else ""
         return f"its removal is incomplete; to finish it: scaler {REMOVE_COMMANDS[plan.removes_from]} {name}{dead}"

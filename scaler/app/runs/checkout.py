@@ -39,8 +39,7 @@ class MissingChange(NamedTuple):
 def must_be_current(session: Session, plan: AnyPlan) -> None:
     """Raise an error if the inventory lacks changes of hosts, unless ``plan`` writes just these hosts, or all."""
     missing = missing_changes(session)
-    writing = (spec for spec in plan.steps if spec.step in {"inventory_written", "inventory_pruned"})
-    written = {name for spec in writing for name in spec.hosts}
+    written = set(plan.hosts_of("adds-to-inventory", "removes-from-inventory"))
     # The hosts of a plan for a number of workers were chosen from the outdated inventory.
     named = isinstance(plan, Plan) and plan.sizing is None
     repairs = named and written and (written >= missing.keys() or {host.name for host in plan.hosts} <= missing.keys())

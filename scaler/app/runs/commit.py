@@ -11,6 +11,7 @@ from scaler.gateways.kube import endpoint
 from scaler.gateways.local.git import WorkTree
 from scaler.gateways.local.process import ProcessError
 from scaler.model.summaries import host_list, shown
+from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event
@@ -43,12 +44,10 @@ class Committer:
     def on_event(self, event: Event) -> None:
         """Record the hosts whose groups were written."""
         self._run = event.run
-        words = {
-            "inventory_written": f"add {{}} to {self._plan.adds_to}",
-            "inventory_pruned": f"remove {{}} from {self._plan.removes_from}",
-        }
-        if event.kind == "step-done" and event.step in words and event.hosts:
-            self._changes.setdefault(words[event.step], []).extend(event.hosts)
+        adds = has_tag(event.step, "adds-to-inventory")
+        if event.kind == "step-done" and event.hosts and (adds or has_tag(event.step, "removes-from-inventory")):
+            words = f"add {{}} to {self._plan.adds_to}" if adds else f"remove {{}} from {self._plan.removes_from}"
+            self._changes.setdefault(words, []).extend(event.hosts)
 
     def commit(self) -> str:
         """Commit the files if they have changed, and return the ID of the commit; empty if there is none."""

@@ -3,23 +3,15 @@
 from __future__ import annotations
 
 from functools import partial
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
-from scaler.app import init
-from scaler.app.certs import renew
-from scaler.app.control_plane import add as add_members
-from scaler.app.control_plane import remove as remove_members
-from scaler.app.control_plane import replace
-from scaler.app.reboot import rolling
 from scaler.app.runs import copies
-from scaler.app.workers import add, prefetch, remove
-from scaler.app.workers import replace as replace_worker
 from scaler.engine import history
 from scaler.engine.lease import UNLOCK
 from scaler.errors import InputError, LockedError
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import prepare_hosts
-from scaler.plan.recipes.hooks import AFTERWARDS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -27,22 +19,6 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.engine.history import Run
     from scaler.model.inventory import Cluster, Host
-
-# For each change in a journal: the function that plans what such a run has not completed.
-_REPLAN: dict[str, Callable[..., Plan]] = {
-    "init": init.replan,
-    "certs renew": renew.replan,
-    "add-node": add.replan,
-    "remove-node": remove.replan,
-    "replace-node": replace_worker.replan,
-    "reboot": rolling.replan,
-    "prefetch": prefetch.replan,
-    "add-master": add_members.replan_masters,
-    "add-etcd": add_members.replan_members,
-    "remove-master": remove_members.replan_masters,
-    "remove-etcd": remove_members.replan_members,
-    "replace-master": replace.replan,
-}
 
 
 def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
@@ -90,17 +66,17 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         later = sorted(set(others.values()))
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=f"scaler runs show {later[-1]}")
     session.prepare |= bool(prepare_hosts.planned(intended))
-    replan = _REPLAN.get(intended.change)
-    if replan is None:
+    if not intended.kind.replan:
         raise InputError(
             f"{intended.change} cannot be resumed",
             hint="run the same command again: it continues from the cluster's state",
         )
+    replan = resolve_name(f"scaler.{intended.kind.replan}")
     missing: Plan = replan(session, intended.model_copy(update={"hosts": tuple(hosts)}), progress=progress)
     if run.is_copy:
         # These steps are not planned again, and a hook may delete a machine.
-        last = [(spec.step, name) for spec in intended.steps if spec.step in AFTERWARDS for name in spec.hosts]
-        foreign = {name for step, name in last if not copies.belongs_to(intended, step, name)}
+        last = [(spec.step, name) for spec in intended.steps if spec.has("leaves-no-trace") for name in spec.hosts]
+        foreign = {name for step, name in last if step not in intended.declared_steps(name)}
         hosts = [host for host in hosts if host.name not in foreign and not copies.why_unknown(session.cluster, host)]
     return _with_last_steps(missing, intended, run, hosts).model_copy(update={"resumes": run.name})
 
@@ -111,7 +87,7 @@ def _with_last_steps(missing: Plan, intended: Plan, run: Run, hosts: Sequence[Ho
     last = [
         spec.model_copy(update={"hosts": names})
         for spec in intended.steps
-        if spec.step in AFTERWARDS
+        if spec.has("leaves-no-trace")
         and (names := tuple(n for n in spec.hosts if n in changed and spec.step not in run.completed.get(n, ())))
     ]
     owed = {name for spec in last for name in spec.hosts}

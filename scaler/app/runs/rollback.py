@@ -16,8 +16,9 @@ from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
 from scaler.model.summaries import host_list
+from scaler.plan.catalog.changes import ROLLBACK
 from scaler.plan.membership import RowKind
-from scaler.plan.plan import RESUMED_IN_PLACE, Plan
+from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.control_plane import membership
 
@@ -73,9 +74,10 @@ def prepare(
     if intended.rolls_back:
         raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
     history.must_not_be_abandoned(run, all_runs)
-    if intended.creates_cluster:
+    if not intended.kind.rollback_by:
+        what = "created the cluster and" if intended.creates_cluster else f"({run.change})"
         raise InputError(
-            f"run {run.name} created the cluster and cannot be rolled back",
+            f"run {run.name} {what} cannot be rolled back",
             hint=history.History(all_runs).next_step(run),
         )
     before = history.earlier_runs(intended, (each for each in all_runs if each.order < run.order))
@@ -95,20 +97,19 @@ def prepare(
         for name, later in history.changed_later(run, all_runs).items()
         if begun[name] and later not in _rollbacks(all_runs)
     }
-    if _has_copy(run, before):
-        refused = {
-            host.name: copies.why_not_undone(session.cluster, intended, host, begun[host.name]) for host in hosts
-        }
-        keeps = {name: why for name, why in refused.items() if why} | keeps
+    for host in hosts if _has_copy(run, before) else ():
+        undeclared = (each.why_undeclared(host.name) for each in (run, *before.runs.get(host.name, ())))
+        if why := copies.why_not_undone(session.cluster, intended, host) or next(filter(None, undeclared), ""):
+            keeps.setdefault(host.name, why)
     context = _context_of(session, run, before)
     allowed = {host.name: host for host in context.plan.hosts}
     hosts = [allowed.get(host.name, host) for host in hosts]
-    joining = [host for host in hosts if _joins(context, host) and host.name not in keeps]
-    if joining:
+    joining = [host for host in hosts if not intended.removes(host) and host.name not in keeps]
+    if joining and intended.kind.effect != "maintenance":
         progress("reading " + host_list(host.name for host in joining))
         keeps |= _in_use(context, joining)
     plan = Plan(
-        change=history.ROLLBACK,
+        change=ROLLBACK,
         cluster=intended.cluster,
         hosts=tuple(hosts),
         steps=(),
@@ -133,7 +134,7 @@ def _has_copy(run: Run, before: history.EarlierRuns) -> bool:
 
 
 def _rollbacks(all_runs: Sequence[Run]) -> set[str]:
-    return {run.name for run in all_runs if run.change == history.ROLLBACK}
+    return {run.name for run in all_runs if run.is_rollback}
 
 
 def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> StepContext:
@@ -146,12 +147,6 @@ def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> Step
     for fact in run.facts:
         context.recall(fact)
     return context
-
-
-def _joins(context: StepContext, host: Host) -> bool:
-    """Return whether the run adds ``host`` to the cluster, and does not remove it."""
-    plan = context.plan
-    return plan.change not in RESUMED_IN_PLACE and (not plan.removes_from or host.name in plan.joins)
 
 
 def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:

@@ -100,7 +100,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
-    at_once = max((len(spec.hosts) for spec in plan.steps if spec.step == "nodes_drained"), default=1)
+    at_once = max(map(len, plan.batches("drains")), default=1)
     return prepare(
         session,
         [host.name for host in plan.hosts],

@@ -154,7 +154,7 @@ def _plan_growth(
         lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
     plan = add_node.plan_join(session, state, chosen, examined)
     # Another host takes the place of one that does not boot.
-    boots = any(spec.step == "hosts_powered_on" for spec in plan.steps)
+    boots = bool(plan.batches("powers-on"))
     spares = {c.host.name: ("join",) for c in candidates if boots and not c.refusal and c.host.name not in names}
     return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines), "candidates": spares})
 

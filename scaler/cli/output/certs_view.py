@@ -17,16 +17,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
 
 _ROWS = 30
-# A step without a line here is not named in the short plan.
-_PHASES = {
-    "local_certs_renewed": "This machine: replace files",
-    "control_plane_recovered": "Recover ({hosts}), all at once: replace files, restart the masters that are not ready",
-    "lease_taken": "Wait for the API, and take the Lease",
-    "etcd_snapshot": "Snapshot of etcd",
-    "control_plane_certs_renewed": "Control plane ({hosts}), one at a time: replace files, disable, restart, enable",
-    "worker_certs_renewed": "Workers ({hosts}), in batches: replace files, restart",
-    "renewal_verified": "Verify: start a pod, read its logs",
-}
 
 
 def data(found: CertificateList) -> dict[str, Any]:
@@ -106,8 +96,8 @@ def _phases(plan: Plan) -> Iterator[str]:
     for spec in plan.steps:
         hosts.setdefault(spec.step, []).extend(spec.hosts)
     yield "Phases:"
-    for number, step in enumerate((step for step in hosts if step in _PHASES), 1):
-        yield f"{number:3}. " + _PHASES[step].format(hosts=shown(host_list(hosts[step])))
+    for number, step in enumerate(filter(plan.kind.words_for, hosts), 1):
+        yield f"{number:3}. " + plan.kind.words_for(step).format(hosts=shown(host_list(hosts[step])))
 
 
 def _effects(plan: Plan, renewal: Renewal, balancers: Iterable[str], *, verbose: bool) -> Iterator[str]:
@@ -118,10 +108,9 @@ def _effects(plan: Plan, renewal: Renewal, balancers: Iterable[str], *, verbose:
     yield from (f"  {shown(host_list(names), verbose=verbose)}: {', '.join(each)}" for each, names in hosts.items())
     yield from (f"Load balancers: {line}" for line in balancers)
     yield f"Not changed: {plan.untouched}"
-    recovers = any(spec.step == "control_plane_recovered" for spec in plan.steps)
     yield "Rollback: " + (
         "none to expired certificates; after a failure, run the same command again"
-        if recovers
+        if plan.batches("replaces-expired")
         else "not automatic, use runs rollback; none once the run has ended"
     )
 

@@ -38,8 +38,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "changed": bool(outcome and outcome.succeeded),
         "repaired": [name for name in succeeded if name in plan.present],
         **(certs_view.renewal_data(plan.renewal, outcome) if plan.renewal else {}),
-        **({"prefetched": list(succeeded)} if plan.change == "prefetch" else {}),
-        **({"rebooted": list(succeeded)} if plan.reboot else {}),
+        **({plan.result: list(succeeded)} if plan.result else {}),
     }
 
 

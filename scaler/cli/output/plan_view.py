@@ -13,131 +13,18 @@ from scaler.model.inventory import Cluster
 from scaler.model.node_marks import Marks
 from scaler.model.summaries import FEW, by_host, by_named_host, host_list, shown
 from scaler.plan import candidates, pods
+from scaler.plan.catalog.steps import SERIAL_PHASES, STEPS
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import prepare_hosts
-from scaler.plan.recipes.hooks import AFTERWARDS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.app.runs.rollback import PreparedRollback
     from scaler.model.clouds import CloudCluster
     from scaler.plan.plan import AnyPlan, StepSpec
     from scaler.plan.standby import Sizing
-
-# Each step by its name in journals, with its words in the line of its phase; without words it is not named there.
-# A step that changes an existing host also needs a line in _changes.
-PHASES = {
-    "Create": {
-        "pki_made": "CAs and keys",
-        "etcd_installed": "etcd",
-        "master_installed": "the control plane",
-        "pool_created": "the pool",
-        "cloud_masters_added": "the masters",
-    },
-    "Set up": {"api_answers": "wait for the API", "cluster_objects": "create RBAC and DNS", "network_applied": "CNI"},
-    "Add nodes": {
-        "pool_grown": "request them, wait until they are Ready",
-        "pool_trimmed": "remove those that are not needed",
-        "replacements_verified": "smoke test",
-        "pods_fit": "check that the pods fit",
-    },
-    "Boot": {"hosts_powered_on": "power on, wait for SSH", "preflight_passed": "run preflight"},
-    "Prepare": {
-        "hosts_prepared": "prepare the host",
-        "pools_idle": "wait until the cloud has ended its change",
-        "pool_limits_lifted": "suspend autoscaling and limits",
-        "pool_nodes_uncordoned": "uncordon its nodes",
-        "pods_start": "check that pods start elsewhere",
-        "pool_rebalancing_suspended": "suspend zone rebalancing until the run ends",
-        "etcd_steady": "check etcd",
-        "etcd_snapshot": "snapshot",
-        "master_staged": "install files",
-        "balancers_rehearsed": "validate load balancers",
-        "apiserver_rehearsed": "test-start the API server",
-        "hosts_prefetched": "copy binaries and images",
-    },
-    "Join etcd": {
-        "learner_added": "add as a learner",
-        "learner_started": "start",
-        "learner_caught_up": "catch up",
-        "member_promoted": "promote to voting member",
-    },
-    "Serve": {"control_plane_started": "start the control plane", "balancers_updated": "update load balancers"},
-    "Join the node": {
-        "nodes_registered": "register",
-        "credentials_issued": "issue credentials",
-        "certificates_issued": "issue certificates, allow their renewal",
-        "entries_added": "add names and routes",
-        "worker_installed": "install",
-        "model_installed": "install",
-        "kubelet_joined": "wait until Ready",
-        "network_joined": "join the CNI",
-        "join_verified": "smoke test",
-        "nodes_opened": "uncordon",
-    },
-    "Reconfigure": {
-        "etcd_clients_updated": "update the CNI's list of etcd members",
-        "etcd_lists_rolled": "update --etcd-servers",
-        "endpoint_moved": "move scaler's API endpoint",
-        "vip_moved": "",
-        "balancers_without": "update load balancers",
-        "pool_autoscaling_set": "set autoscaling",
-        "pool_limits_restored": "restore autoscaling and limits",
-    },
-    "Renew": {
-        "local_certs_renewed": "this machine",
-        "control_plane_recovered": "recover the control plane",
-        "lease_taken": "take the Lease",
-        "control_plane_certs_renewed": "control plane",
-        "worker_certs_renewed": "workers",
-        "renewal_verified": "start a pod",
-        "previous_certs_deleted": "delete the previous certificates",
-    },
-    "Cordon": {"nodes_cordoned": "stop scheduling pods"},
-    "Drain": {"nodes_drained": "evict pods", "volumes_released": "release volumes"},
-    "Stop": {"kubelet_stopped": "kubelet", "control_plane_stopped": "control plane"},
-    "Leave etcd": {
-        "leader_moved": "hand over if it leads",
-        "member_removed": "remove the member",
-        "member_stopped": "stop etcd",
-    },
-    "Remove": {
-        "nodes_deleted": "delete the Node",
-        "hosts_wiped": "reset the host",
-        "entries_removed": "delete names and routes",
-        "network_left": "leave the CNI",
-        "vip_let_go": "",
-        "pool_instances_removed": "terminate the instance",
-        "pool_deleted": "delete the pool with its machines",
-    },
-    "Reboot": {
-        "nodes_cordoned_for_reboot": "cordon",
-        "hosts_out_of_service": "take out of service",
-        "command_run": "run the command",
-        "reboot_requested": "reboot",
-        "hosts_booted": "wait for a new boot ID",
-        "hosts_in_service": "put in service",
-        "nodes_uncordoned": "uncordon",
-    },
-    "Fence": {"hosts_fenced": "cut the power"},
-    "Scale": {
-        "pool_sized": "resize the pool",
-        "pool_nodes_ready": "wait until the nodes are Ready",
-        "pool_nodes_verified": "smoke test",
-    },
-    "Power off": {"hosts_powered_off": "shut down"},
-    "Hooks": {step: step.removeprefix("hooks_").replace("_", "-") for step in steps.MODULES if "hooks_" in step},
-    "Finish": {
-        "sets_equal": "verify control-plane membership",
-        "inventory_written": "write the inventory",
-        "inventory_pruned": "write the inventory",
-        "rest_left": "end unfinished; run the command again once the API answers",
-    },
-}
-_ONE_AT_A_TIME = {"Join etcd", "Leave etcd"}
-_PHASE_OF = {step: phase for phase, words in PHASES.items() for step in words}
 
 
 def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
@@ -147,9 +34,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         certs_view.show_plan(plan, plan.renewal, _steps(plan, cluster) if verbose else None, others)
         return
     console, planned = out(), {host.name for host in plan.hosts}
-    state = "absent" if plan.removes_from else "prefetched" if plan.change == "prefetch" else "there"
+    state = "absent" if plan.removes_from else plan.kind.result or "there"
     reboots = plan.reboot if isinstance(plan, Plan) else None
-    state = "rebooted" if reboots else state
     _print(["no host needs a reboot: nothing to do"] if reboots and plan.empty and not plan.present else [])
     for ending, names in groupby(plan.present, lambda name: "" if name in planned else ": nothing to do"):
         present = list(names)
@@ -194,8 +80,8 @@ def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool
     _print((f"  {line}" for line in shown(kept, verbose=verbose).splitlines()), "yellow")
     _print((f"warning: {each}" for each in prepared.plan.warnings), "yellow")
     if isinstance(plan := prepared.of.plan, Plan):
-        changed = {step for undone in hosts for step in undone} - {"etcd_lists_rolled"}
-        specs = [spec for spec in plan.steps if spec.step in changed and has_undo([spec.step])]
+        changed = {step for undone in hosts for step in undone if has_undo([step])}
+        specs = [spec for spec in plan.steps if spec.step in changed and not spec.has("restarts-api-servers")]
         _section("Changes on existing hosts that are undone:", _changes(plan, specs, cluster, verbose=verbose))
 
 
@@ -337,32 +223,31 @@ def _steps(plan: AnyPlan, cluster: Cluster | CloudCluster) -> Iterator[str]:
 def _phases(plan: AnyPlan) -> Iterator[str]:
     """Yield a line for each phase; one that is repeated for other hosts appears once."""
     phases, last = dict[tuple[bool, str, tuple[str, ...]], list[str]](), plan.steps[0].step
-    for (leaves, phase), group in groupby(plan.steps, lambda s: (_leaves(plan, *s.hosts), _PHASE_OF[s.step])):
+    for (leaves, phase), group in groupby(plan.steps, lambda s: (_leaves(plan, *s.hosts), STEPS[s.step].phase)):
         specs = list(group)
-        words = tuple(dict.fromkeys(filter(None, (_words(plan, phase, spec) for spec in specs))))
+        words = tuple(dict.fromkeys(filter(None, (_words(plan, spec) for spec in specs))))
         # The wait for etcd after a change of its members is no phase of its own.
-        after_change = _PHASE_OF[last] in _ONE_AT_A_TIME and {s.step for s in specs} <= {"etcd_steady", "etcd_snapshot"}
+        after_change = STEPS[last].phase in SERIAL_PHASES and all(spec.has("guards-etcd") for spec in specs)
         last = specs[-1].step
         if words and not after_change:
             phases.setdefault((leaves, phase, words), []).extend(name for spec in specs for name in spec.hosts)
     planned = {name for spec in plan.steps for name in spec.hosts}
-    final = next((spec.step for spec in reversed(plan.steps) if spec.step not in AFTERWARDS), "")
+    final = next((spec.step for spec in reversed(plan.steps) if not spec.has("leaves-no-trace")), "")
     batches = {spec.hosts for spec in plan.steps if spec.step == final}
     batched = len(batches) > 1 and not plan.joins
     yield f"Phases, for {_count(max(map(len, batches)), 'host')} at a time:" if batched else "Phases:"
     for number, ((_, phase, words), names) in enumerate(phases.items(), 1):
         only = f" ({_names(names)})" if set(names) != planned else ""
-        serial = ", one at a time" if phase in _ONE_AT_A_TIME and len(set(names)) > 1 else ""
+        serial = ", one at a time" if phase in SERIAL_PHASES and len(set(names)) > 1 else ""
         yield f"{number:3}. {phase}{only}{serial}: {', '.join(words)}"
 
 
 def _reboot_order(plan: AnyPlan) -> Iterator[str]:
     """Yield a line for the hosts that follow each other with the same steps, and in batches of the same size."""
     words, size = {host.name: list[str]() for host in plan.hosts}, dict[str, int]()
-    own = {"nodes_drained": "drain", "leader_moved": "move etcd's leader"}
     for spec in plan.steps:
         for name in spec.hosts:
-            words[name].append(own.get(spec.step) or _words(plan, _PHASE_OF[spec.step], spec))
+            words[name].append(_words(plan, spec))
             size[name] = len(spec.hosts)
     yield "Order:"
     for number, ((done, at_once), hosts) in enumerate(groupby(words, lambda name: (words[name], size[name])), 1):
@@ -371,16 +256,14 @@ def _reboot_order(plan: AnyPlan) -> Iterator[str]:
         yield f"{number:3}. {_names(names)}{batches}: {', '.join(filter(None, done))}"
 
 
-def _words(plan: AnyPlan, phase: str, spec: StepSpec) -> str:
-    dead = set(spec.hosts) <= set(plan.dead)
-    if phase == "Hooks":
-        return f"{PHASES[phase][spec.step]} ({', '.join(spec.hooks)})" if spec.hooks else ""
-    if spec.step == "nodes_drained":
+def _words(plan: AnyPlan, spec: StepSpec) -> str:
+    words, dead = plan.kind.words_for(spec.step), set(spec.hosts) <= set(plan.dead)
+    if spec.has("runs-hooks"):
+        return f"{words} ({', '.join(spec.hooks)})" if spec.hooks else ""
+    if spec.has("drains") and spec.step not in plan.kind.words:
         evicted = sum(not pod.stays and pod.node not in plan.dead for pod in plan.pods)
         return "delete pods" if dead else f"evict {_count(evicted, 'pod')}" if evicted else "no pods to evict"
-    if (dead and spec.step in {"kubelet_stopped", "hosts_wiped"}) or (phase == "Serve" and _adds_etcd(plan)):
-        return ""
-    return PHASES[phase][spec.step]
+    return "" if (dead and spec.has("skips-lost-hosts")) or (spec.has("sets-backends") and _adds_etcd(plan)) else words
 
 
 def _adds_etcd(plan: AnyPlan) -> bool:
@@ -400,67 +283,64 @@ def _changes(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster, *, verbose
 
 def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[tuple[Sequence[str], str]]:
     """Return each change of existing hosts, after the names of these hosts."""
-    hosts_of = dict[str, list[str]]()
-    for spec in specs:
-        hosts_of.setdefault(spec.step, []).extend(spec.hosts)
-    changes = (*_control_plane_changes(plan, hosts_of, cluster), *_node_changes(plan, hosts_of, cluster))
+    part = plan.model_copy(update={"steps": tuple(specs)})
+    changes = (*_control_plane_changes(part, cluster), *_node_changes(part, cluster))
     return [(names, change) for names, change in changes if names]
 
 
-def _control_plane_changes(
-    plan: Plan, hosts_of: Mapping[str, list[str]], cluster: Cluster
-) -> Iterator[tuple[Sequence[str], str]]:
+def _control_plane_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
     from scaler.drivers import lb
 
     settings, driver = cluster.settings, lb.driver_for(cluster.settings.loadbalancer)
     leaving = {host.name for host in plan.leaving}
     staying = [master.name for master in cluster.masters if master.name not in leaving]
     balancers = [each.name for each in driver.balancers(cluster) if each.name not in {*plan.dead, *plan.skipped}]
-    # A resumed reboot may only put its host back in service.
-    restarted = {*hosts_of.get("hosts_in_service", ()), *hosts_of.get("control_plane_certs_renewed", ())}
-    restarted.update(hosts_of.get("hosts_out_of_service", ()))
-    if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and not _adds_etcd(plan)):
+    restarts = len(plan.batches("restarts-api-servers"))
+    if plan.batches("sets-backends") and not _adds_etcd(plan):
         files = ", ".join(plan.balancer_files) or driver.configuration
         change = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
         yield balancers, change
-    elif "etcd_lists_rolled" in hosts_of or not restarted.isdisjoint(staying):
+    elif restarts or not set(staying).isdisjoint(plan.hosts_of("disables-backend")):
         yield balancers, "disable each master as a backend for its restart, then enable it"
-    if "etcd_lists_rolled" in hosts_of:
+    if restarts:
         changes_etcd = "etcd" in {plan.adds_to, plan.removes_from} or (
             cluster.own_etcd and (plan.adds_to or plan.removes_from)
         )
-        times = f" ({count} times)" if (count := sum(s.step == "etcd_lists_rolled" for s in plan.steps)) > 1 else ""
+        times = f" ({restarts} times)" if restarts > 1 else ""
         why = f"with the new --etcd-servers{times}" if changes_etcd else "if its --etcd-servers is wrong"
         yield staying, f"restart the API server {why}" + (", one at a time" if staying[1:] else "")
-    if "leader_moved" in hosts_of:
+    if plan.batches("pauses-api-servers"):
         yield staying, "pause the API server for less than a second, if etcd's leader moves"
     if settings.vip:
-        moving = (*hosts_of.get("vip_moved", ()), *hosts_of.get("hosts_out_of_service", ()))
+        moving = plan.hosts_of("moves-vip")
         holders = [host.name for host in cluster.loadbalancers if host.name in moving]
         yield holders, f"stop Keepalived; VIP {settings.vip} moves to another load balancer"
         yield [name for name in balancers if holders and name not in holders], "take over the VIP and its connections"
-    for move in plan.endpoint_moves if "endpoint_moved" in hosts_of else ():
+    for move in plan.endpoint_moves if plan.batches("moves-endpoint") else ():
         yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
 
 
-def _node_changes(
-    plan: Plan, hosts_of: Mapping[str, list[str]], cluster: Cluster
-) -> Iterator[tuple[Sequence[str], str]]:
-    for step, verb, where in (("entries_added", "add", "to"), ("entries_removed", "delete", "from")):
-        if plan.entries and step in hosts_of:
-            nodes = _names(hosts_of[step])
-            kept = ", except in lines written by hand" if step == "entries_removed" else ""
-            yield plan.entries.names_on, f"{verb} {nodes} {where} /etc/hosts{kept}"
-            yield plan.entries.routes_on, f"{verb} the route to the pods of {nodes}, also in {plan.entries.file}"
-    if "etcd_clients_updated" in hosts_of:
+def _node_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
+    edits = (
+        (plan.hosts_of("adds-entries"), "add", "to /etc/hosts"),
+        (plan.hosts_of("removes-entries"), "delete", "from /etc/hosts, except in lines written by hand"),
+    )
+    for nodes, verb, where in edits:
+        if plan.entries and nodes:
+            yield plan.entries.names_on, f"{verb} {_names(nodes)} {where}"
+            yield (
+                plan.entries.routes_on,
+                f"{verb} the route to the pods of {_names(nodes)}, also in {plan.entries.file}",
+            )
+    if plan.batches("restarts-cni"):
         hosts = (*(cluster.masters if cluster.settings.masters_are_nodes else ()), *cluster.workers)
         running = list(dict.fromkeys(host.name for host in plan.reachable(hosts)))
         yield running, f"restart the pods of {cluster.settings.cni} with the new list of etcd members"
     resets = dict[str, list[str]]()
-    for name in hosts_of.get("hosts_wiped", ()):
+    for name in plan.hosts_of("resets"):
         resets.setdefault(_reset(plan, name, cluster), []).append(name)
     yield from ((names, change) for change, names in resets.items())
-    yield hosts_of.get("hosts_powered_off", ()), "shut down"
+    yield plan.hosts_of("powers-off"), "shut down"
 
 
 def _reset(plan: Plan, name: str, cluster: Cluster) -> str:
@@ -486,9 +366,9 @@ def _rollback(plan: AnyPlan) -> Iterator[str]:
         before = own[: own.index(last)] if last else own
         # A new master or member that needs no files was promoted by an earlier run.
         promoted = isinstance(plan, Plan) and not leaves and plan.adds_to in {"masters", "etcd"}
-        promoted = promoted and "master_staged" not in own
+        promoted = promoted and names.keys().isdisjoint(plan.hosts_of("installs-member"))
         stops = plan.on_failure == "stop"
-        if promoted or not has_undo(before) or (stops and not plan.can_roll_back):
+        if promoted or not has_undo(before) or (stops and not plan.kind.rollback_by):
             how = "none; after a failure, run the same command again"
         else:
             how = "not automatic, use runs rollback" if stops else "automatic after a failure"

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
     """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
     added, removed = _moved(plan, outcome)
-    acted = bool(outcome and outcome.succeeded and any(s.step != "pool_nodes_verified" for s in plan.steps))
+    acted = bool(outcome and outcome.succeeded and not all(spec.has("smoke-tests") for spec in plan.steps))
     return {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,

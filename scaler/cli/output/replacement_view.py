@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
+from scaler.plan.catalog.steps import STEPS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,14 +33,14 @@ def result(plan: PoolPlan, replacement: Replacement, arrow: str) -> str:
 
 def notes(plan: PoolPlan, replacement: Replacement) -> Iterator[str]:
     """Yield the sizes that are requested, and what happens to autoscaling."""
-    growth, steps = plan.wants.growth, {spec.step for spec in plan.steps}
+    growth, trims = plan.wants.growth, plan.batches("trims-pool")
     if growth and (sizes := [str(size) for size in growth.sizes.values()]):
         listed = ", then ".join(sizes if len(sizes) <= _SIZES else [*sizes[:2], f"step by step {sizes[-1]}"])
-        why = ", to get one in the old node's zone; the other new ones are removed" if "pool_trimmed" in steps else ""
+        why = ", to get one in the old node's zone; the other new ones are removed" if trims else ""
         yield f"note: nodes are added first: pool {growth.pool.name} gets a size of {listed}{why}"
-    if len(rounds := [len(spec.hosts) for spec in plan.steps if spec.step == "pods_fit"]) > 1:
+    if len(rounds := [*map(len, plan.batches("checks-capacity"))]) > 1:
         yield f"note: adding, draining and removing repeat in {len(rounds)} rounds of at most {_nodes(max(rounds))}"
-    if growth and (limits := replacement.limits) and "pool_limits_restored" in steps:
+    if growth and (limits := replacement.limits) and plan.batches("restores-limits"):
         paused = "autoscaling is off meanwhile; " if limits.on else ""
         yield f"note: {paused}at the end pool {growth.pool.name} has {limits.display_name}"
 
@@ -66,12 +67,11 @@ def error(plan: PoolPlan, outcome: Outcome) -> ScalerError | None:
     if nodes := plan.wants.machines:
         failure.message += f"\nstopped after {len(removed(plan, outcome))} of {_nodes(len(nodes))}"
     limits = plan.wants.replacement.limits if plan.wants.replacement else None
-    if limits and limits.on and "pool_limits_restored" not in outcome.seconds:
+    begun = {tag for step in outcome.seconds for tag in STEPS[step].tags}
+    if limits and limits.on and "restores-limits" not in begun:
         failure.message += "\nautoscaling may be off until this is finished or rolled back"
-    last = "pool_deleted" if plan.wants.replacement and plan.wants.replacement.new else "pool_instances_removed"
-    moves = plan.next_commands(outcome.run, undoable=last not in outcome.seconds)
-    if plan.rolls_back:
-        moves = f"scaler runs rollback {plan.rolls_back}"
+    last = "deletes-pool" if plan.wants.replacement and plan.wants.replacement.new else "terminates"
+    moves = plan.next_commands(outcome.run, undoable=last not in begun)
     # The hints of the steps for scale lead away from the replacement.
     own = "" if "scaler runs resume" in failure.hint else failure.hint
     failure.hint = "; ".join(filter(None, (own, f"to continue: {moves}")))

@@ -81,7 +81,7 @@ def _how_taken_over(run: Run, later: Run, host: str) -> str:
         return "abandoned"
     if later.plan and later.plan.rolls_back:
         return "rolled back"
-    continues = later.resumes or later.change == run.change or run.name in (later.continues or {}).get(host, ())
+    continues = later.resumes or later.kind is run.kind or run.name in (later.continues or {}).get(host, ())
     return "resumed" if continues else "taken over"
 
 
@@ -93,7 +93,7 @@ def show(run: Run, known: History) -> None:
     if then:
         console.print(then)
     for number, spec in enumerate(run.plan.steps if run.plan else (), 1):
-        console.print(f"{number:3}. {_title(spec.step)}: {', '.join(spec.hosts)}")
+        console.print(f"{number:3}. {steps.title_of(spec.step)}: {', '.join(spec.hosts)}")
     for event in run.events:
         words = [event.kind, event.step, " ".join(event.hosts), event.message]
         if event.kind == "step-fact":
@@ -106,10 +106,6 @@ def show(run: Run, known: History) -> None:
     move = known.next_step(run)
     if move:
         paragraph(console, f"next:  {move}")
-
-
-def _title(step: str) -> str:
-    return steps.find(step).title if step in steps.MODULES else step
 
 
 def show_pruning(cluster: str, pruning: Pruning) -> None:

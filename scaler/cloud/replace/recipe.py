@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.cloud import cluster_autoscaler, rebalancing, recipes
+from scaler.cloud import cluster_autoscaler, rebalancing
 from scaler.cloud.recipes import step_for
-from scaler.engine.history import ROLLBACK
 from scaler.errors import GuardError
 from scaler.model.pools import Autoscaling
+from scaler.plan.catalog.changes import ROLLBACK
 from scaler.plan.drain.forecast import Forecast
 from scaler.plan.plan import Drain, RecordedIdentity
 from scaler.plan.pool_plan import Growth, NodesToVerify, PoolPlan, PoolUnit, Wants
@@ -88,15 +88,17 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
         lifted=_lifted(work, switchable="autoscaler" in session.cloud.offers),
         uncordon=tuple(node.name for node in ours if node.name not in work.machines),
     )
-    seen = {node.name: RecordedIdentity(uid=node.metadata.uid) for node in work.nodes if node.name in work.machines}
+    identities = {
+        node.name: RecordedIdentity(uid=node.metadata.uid) for node in work.nodes if node.name in work.machines
+    }
     limits = replacement.limits
     restores = limits and not (staying and staying.has(limits) and staying.name not in growth.lifted)
     pools = [*([unit_of(work.deleted)] if work.deleted else []), work.grows]
     planned = PoolPlan(
-        change=ROLLBACK if request.rolls_back else recipes.REPLACE_POOL if replacement.new else recipes.REPLACE_NODE,
+        change=ROLLBACK if request.rolls_back else "pool-replace" if replacement.new else "replace-node",
         cluster=session.name,
         hosts=(*pools, *(PoolUnit(name=name, what="node", id=each.instance) for name, each in work.machines.items())),
-        steps=tuple(_steps(request, work, growth, seen, restores=bool(restores))),
+        steps=tuple(_steps(request, work, growth, identities, restores=bool(restores))),
         warnings=(*work.warnings, *work.drained.warnings),
         untouched="all other pools" if replacement.new else "all other nodes",
         # A node that cannot be drained stays cordoned: its replacement is there.
@@ -104,7 +106,7 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
         removes_from="workers",
         drain=options.drain,
         rolls_back=request.rolls_back,
-        identities=seen,
+        identities=identities,
         pods=work.drained.pods,
         wants=Wants(
             pool=pools[0].id,
@@ -123,7 +125,7 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
 
 
 def _steps(
-    request: ReplaceRequest, work: Work, growth: Growth, seen: Collection[str], *, restores: bool
+    request: ReplaceRequest, work: Work, growth: Growth, identities: Collection[str], *, restores: bool
 ) -> Iterator[StepSpec]:
     stays, old = [work.grows.name], [work.deleted.name] if work.deleted else []
     yield from step_for("pools_idle", (pool.name for pool in work.pools if pool.state == "changing"))
@@ -141,10 +143,10 @@ def _steps(
             yield from pod_start_steps(list(work.machines), work.drained.pods)
             # The old pool is not changed until the cloud has delivered the first new nodes.
             yield from step_for("pool_limits_lifted", (name for name in old if name in growth.lifted))
-        yield from step_for("nodes_cordoned", (name for name in each.nodes if name in seen))
+        yield from step_for("nodes_cordoned", (name for name in each.nodes if name in identities))
         for at in range(0, len(each.nodes), at_once):
             batch = each.nodes[at : at + at_once]
-            yield from step_for("nodes_drained", (name for name in batch if name in seen))
+            yield from step_for("nodes_drained", (name for name in batch if name in identities))
             # The last machines are terminated with their pool, since some pools must not be empty.
             last = list(batch) if old and batch[-1] == work.rounds[-1].nodes[-1] else []
             yield from step_for("pool_instances_removed", batch, when=not last)

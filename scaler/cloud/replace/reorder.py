@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from scaler.cloud import rebalancing
+from scaler.cloud import recipes
 from scaler.errors import StepError
 from scaler.plan.plan import StepSpec
 from scaler.plan.pool_plan import PoolPlan
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event, Observer
     from scaler.engine.run import Outcome
     from scaler.plan.plan import AnyPlan
-
-_CHECK = "pods_fit"
 
 
 class OtherZoneError(StepError):
@@ -34,7 +32,9 @@ class OtherZoneError(StepError):
 
 def later_nodes(plan: PoolPlan, name: str) -> list[str]:
     """Return the nodes of the rounds after that of the node ``name``."""
-    return [each for spec in plan.steps[_position(plan, name) + 1 :] if spec.step == _CHECK for each in spec.hosts]
+    return [
+        each for spec in plan.steps[_position(plan, name) + 1 :] if spec.has("checks-capacity") for each in spec.hosts
+    ]
 
 
 def run_in_any_order(
@@ -46,7 +46,7 @@ def run_in_any_order(
     outcome = run(plan, observers)
     for _ in plan.hosts:
         cause = next(iter(outcome.causes.values()), None)
-        if notices.seen or not (isinstance(cause, OtherZoneError) and isinstance(plan, PoolPlan)):
+        if notices.interrupted or not (isinstance(cause, OtherZoneError) and isinstance(plan, PoolPlan)):
             break
         plan = _rest(plan, cause.swaps, outcome.run)
         last = run(plan, observers)
@@ -59,14 +59,14 @@ def run_in_any_order(
 class _Notices:
     """Notes that a run was interrupted, which the engine reports by a notice."""
 
-    seen = False
+    interrupted = False
 
     def on_event(self, event: Event) -> None:
-        self.seen |= event.kind == "notice"
+        self.interrupted |= event.kind == "notice"
 
 
 def _position(plan: PoolPlan, name: str) -> int:
-    return next(at for at, spec in enumerate(plan.steps) if spec.step == _CHECK and name in spec.hosts)
+    return next(at for at, spec in enumerate(plan.steps) if spec.has("checks-capacity") and name in spec.hosts)
 
 
 def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:
@@ -74,11 +74,9 @@ def _rest(plan: PoolPlan, swaps: Mapping[str, str], run: str) -> PoolPlan:
     at, other = _position(plan, next(iter(swaps))), {**swaps, **{new: old for old, new in swaps.items()}}
     nodes, pools = plan.steps[at].hosts, [host.name for host in plan.hosts if host.what == "pool"]
     left = {*pools, *nodes, *later_nodes(plan, nodes[0])}
-    # Each run resumes the rebalancing of zones at its end.
-    suspend = [StepSpec(step=spec.step, hosts=nodes) for spec in plan.steps[:at] if spec.step == rebalancing.STEP]
     steps = [
         StepSpec(step=spec.step, hosts=tuple(other.get(name, name) for name in spec.hosts))
-        for spec in (StepSpec(step="pool_grown", hosts=(*nodes, *pools)), *suspend, *plan.steps[at:])
+        for spec in (*recipes.restart_round(plan.steps[:at], nodes, pools), *plan.steps[at:])
     ]
     if growth := plan.wants.growth:
         sizes = {other.get(name, name): size for name, size in growth.sizes.items() if name in left}

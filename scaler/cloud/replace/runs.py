@@ -66,7 +66,7 @@ def plan_rollback(session: CloudSession, run: Run, all_runs: Sequence[Run]) -> P
     plan, replacement = run.must_be_understood(), _replacement_of(run)
     if plan.rolls_back:
         raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
-    if replacement is None:
+    if replacement is None or not plan.kind.rollback_by:
         raise InputError(
             f"run {run.name} ({run.change}) cannot be rolled back: on a managed cluster, only a replacement can",
             hint=f"scale the pool to the size before it, which is in its plan: scaler runs show {run.name}",
@@ -119,7 +119,7 @@ def _unfinished(
         if (replacement := _replacement_of(run)) and matches(replacement):
             if run.status == "done":
                 break
-            if run.change != history.ROLLBACK:
+            if not run.is_rollback:
                 return run, replacement
     return None, None
 

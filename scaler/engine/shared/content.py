@@ -15,16 +15,16 @@ from scaler.engine.events import Event
 from scaler.gateways.kube.journals import RUN_NAME, Moment
 from scaler.model.pools import Operation
 from scaler.model.redaction import redact, secrets_in
+from scaler.plan.catalog.changes import find_change
+from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Collection
 
 NOT_SHARED = "(not shared)"
 # The characters of one message, and of those of all hosts together.
 _LONGEST, _ALL_MESSAGES = 2000, 400_000
 _NOTES = 200
-# A run that resumes another reads these again, from the inventory and the cluster.
-_LOCAL_FIELDS = ("pods", "from_model", "from_master", "balancer_files", "follows")
 _CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
@@ -41,7 +41,11 @@ class Filter:
         if event.kind == "run-started":
             self._secrets = {each for host in data.get("hosts", ()) for each in secrets_in(host.get("variables"))}
             self._longest = max(100, min(_LONGEST, _ALL_MESSAGES // max(1, len(event.hosts))))
-            data = _shared_plan(data, self._message)
+            change = find_change(data["change"], of_pools="wants" in data)
+            warnings = [self._message(each) for each in data.get("warnings", ())]
+            data = _declared(data, "plan", change.fields) | {"warnings": warnings}
+        elif event.kind == "step-fact":
+            data = _declared(data, "fact")
         elif event.kind == "run-ended" and "notes" in data:
             data = {**data, "notes": [self._message(note) for note in data["notes"][:_NOTES]]}
         fields = event.model_dump(exclude_defaults=True) | {"data": data, "message": self._message(event.message)}
@@ -52,22 +56,23 @@ class Filter:
         return text if len(text) <= self._longest else text[: self._longest - 1] + "…"
 
 
-def _shared_plan(plan: dict[str, Any], message: Callable[[str], str]) -> dict[str, Any]:
-    shared = {name: value for name, value in plan.items() if name not in _LOCAL_FIELDS}
-    shared["hosts"] = [_shared_host(host) for host in plan.get("hosts", ())]
-    shared["warnings"] = [message(each) for each in plan.get("warnings", ())]
-    shared["seen"] = {name: {**each, "credentials": []} for name, each in plan.get("seen", {}).items()}
-    if plan.get("entries"):
-        shared["entries"] = {"names_on": plan["entries"].get("names_on", [])}
-    if (plan.get("reboot") or {}).get("command"):
-        shared["reboot"] = {**plan["reboot"], "command": NOT_SHARED}
-    return shared
+def _declared(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  # noqa: ANN401 - any JSON value
+    """Return the part of ``value`` that the catalog shares.
 
-
-def _shared_host(host: dict[str, Any]) -> dict[str, Any]:
-    if "connection" not in host:
-        return host
-    return {**host, "variables": {}, "connection": {"address": host["connection"]["address"]}}
+    An undeclared key stays, without its value: a plan that depends on the key is then refused, and not run without it.
+    """
+    if isinstance(value, list):
+        return [_declared(item, path) for item in value]
+    if isinstance(value, dict) and f"{path}.*" in SHARED_KEYS:
+        return {name: _declared(item, f"{path}.*") for name, item in value.items()}
+    if not isinstance(value, dict) or path not in SHARED_KEYS:
+        return value
+    shared, local = {*SHARED_KEYS[path].split(), *more_keys}, LOCAL_KEYS.get(path, "").split()
+    return {
+        key: _declared(item, f"{path}.{key}") if key in shared or not item else NOT_SHARED
+        for key, item in value.items()
+        if key not in local
+    }
 
 
 def _printable(value: Any) -> Any:  # noqa: ANN401 - any JSON value

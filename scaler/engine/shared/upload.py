@@ -20,6 +20,7 @@ from scaler.gateways.clock import retry
 from scaler.gateways.kube import ForbiddenError, InvalidError, journals
 from scaler.gateways.kube.journals import InventoryChange, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
+from scaler.plan.catalog.steps import Tag, has_tag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -50,7 +51,6 @@ class _SharedForm:
 
     def __init__(self) -> None:
         self._filter = Filter()
-        self._written: dict[str, list[str]] = {"inventory_written": [], "inventory_pruned": []}
         self.events: list[Event] = []
         self.content = bytearray()
 
@@ -59,8 +59,6 @@ class _SharedForm:
         for event in events[len(self.events) :]:
             self.content += self._filter.line(event)
             self.events.append(event)
-            if event.kind == "step-done" and event.step in self._written:
-                self._written[event.step] += event.hosts
 
     def write(self, kube: Kube, order: datetime, version: str, *, needed: bool) -> StoredJournal:
         """Store the journal in place of its ``version``."""
@@ -68,11 +66,14 @@ class _SharedForm:
         summary = JournalSummary(order=order, events=len(self.events), ended=ended, inventory=inventory)
         return journals.write(kube, StoredJournal(self.events[0].run, version, needed, summary), bytes(self.content))
 
+    def _completed(self, tag: Tag) -> list[str]:
+        return [name for e in self.events if e.kind == "step-done" and has_tag(e.step, tag) for name in e.hosts]
+
     def _inventory(self) -> Iterator[InventoryChange]:
-        plan, joined = self.events[0].data, self._written["inventory_written"]
+        plan, joined = self.events[0].data, self._completed("adds-to-inventory")
         lost = set(plan.get("dead", ()))
         for dead in (False, True):
-            if left := [name for name in self._written["inventory_pruned"] if (name in lost) is dead]:
+            if left := [name for name in self._completed("removes-from-inventory") if (name in lost) is dead]:
                 yield InventoryChange(group=plan["leaves"], joins=False, dead=dead, hosts=tuple(left[:_NAMED_HOSTS]))
         if joined:
             yield InventoryChange(group=plan["makes"], joins=True, hosts=tuple(joined[:_NAMED_HOSTS]))
@@ -120,7 +121,7 @@ class Uploader:
             self._start(event)
         elif event.kind == "run-ended":
             self._end(event)
-        elif (event.kind, event.step) == ("step-done", "api_answers"):
+        elif event.kind == "step-done" and has_tag(event.step, "awaits-first-api"):
             self._has_api = True
         elif self._is_due(event) and not self._upload() and event.kind in {"step-intent", "undo-intent"}:
             # The Lease was checked before the time that the request took.

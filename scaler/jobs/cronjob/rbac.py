@@ -9,12 +9,14 @@ from scaler.drivers import cni
 from scaler.gateways.kube import lease, resources
 from scaler.install import node_access
 from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
-from scaler.jobs.actions import AddNode, Reboot, RemoveNode, VerifyNodes
+from scaler.jobs.actions import VerifyNodes
 from scaler.model.inventory import Cluster
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
+from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
+from scaler.plan.catalog.steps import STEPS, Right
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from scaler.jobs.actions import Action
     from scaler.model.clouds import CloudCluster
@@ -65,17 +67,10 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
     if not action.changes:
         return
     yield from _change()
-    if not isinstance(action, AddNode):
-        yield from _drain()
-    if isinstance(cluster, Cluster):
-        yield from _own_nodes(cluster)
-        if isinstance(action, Reboot):
-            yield Grant("get", "endpoints", namespace="default", names=("kubernetes",))
-            return
-        yield from _removed_nodes("get" if isinstance(action, AddNode) else "get list create patch")
-        yield from () if isinstance(action, RemoveNode) else _join(cluster)
-    else:
-        yield Grant("get", "configmaps", namespace=_SYSTEM)
+    yield from _own_nodes(cluster) if isinstance(cluster, Cluster) else [Grant("get", "configmaps", namespace=_SYSTEM)]
+    changes = (HOST_CHANGES if isinstance(cluster, Cluster) else POOL_CHANGES).values()
+    steps = {s for c in changes if action.do in c.job_actions for s in (*c.join_steps, *c.leave_steps, *c.steps)}
+    yield from (grant for step in steps for right in STEPS[step].rights for grant in GRANTS[right](cluster))
 
 
 def _smoke_tests(namespace: str) -> Iterator[Grant]:
@@ -153,6 +148,7 @@ def _removed_nodes(verbs: str) -> Iterator[Grant]:
 
 
 def _join(cluster: Cluster) -> Iterator[Grant]:
+    yield from _removed_nodes("get")
     yield Grant("create", "nodes")
     yield Grant("list", "daemonsets", "apps")
     yield Grant("create watch", "certificatesigningrequests", _CERTIFICATES)
@@ -169,3 +165,12 @@ def _join(cluster: Cluster) -> Iterator[Grant]:
 def _binding(name: str, role: str) -> Iterator[Grant]:
     yield Grant("get patch", "clusterrolebindings", _RBAC, names=(name,))
     yield Grant("bind", "clusterroles", _RBAC, names=(role,))
+
+
+# The grants for each right in the catalog of steps.
+GRANTS: dict[Right, Callable[..., Iterable[Grant]]] = {
+    "drain": lambda _: _drain(),
+    "join": _join,
+    "deny-removed-nodes": lambda _: _removed_nodes("get list create patch"),
+    "read-api-endpoints": lambda _: [Grant("get", "endpoints", namespace="default", names=("kubernetes",))],
+}

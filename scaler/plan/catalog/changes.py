@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from scaler.plan.catalog.steps import STEPS
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
@@ -40,6 +42,10 @@ class ChangeEntry(NamedTuple):
     words: Mapping[str, str] = {}
     # For maintenance: what a host needs if the run is given up. A second text is for hosts of the control plane.
     abandon_advice: tuple[str, ...] = ()
+
+    def words_for(self, step: str) -> str:
+        """Return the words that name ``step`` in the plan of this change; empty if the short plan leaves it out."""
+        return self.words.get(step, STEPS[step].words)
 
 
 _DRAIN = {"pods_start", "hooks_before_drain", "nodes_drained", "hooks_after_drain"}
@@ -251,7 +257,7 @@ POOL_CHANGES = {
         "membership",
         replan="cloud.resume:replan_size",
         rollback_by=None,
-        fields=(),
+        fields={"drain"},
         steps={"pool_sized", *_AWAIT_POOL},
         job_actions={"scale"},
     ),
@@ -265,14 +271,14 @@ POOL_CHANGES = {
     ),
     "replace-node": ChangeEntry(
         "membership",
-        replan="cloud.replace.runs:plan_rest",
+        replan="cloud.resume:replan_replacement",
         rollback_by="plan",
         fields={"drain", "seen"},
         steps=_REPLACE_MACHINES,
     ),
     "pool-replace": ChangeEntry(
         "membership",
-        replan="cloud.replace.runs:plan_rest",
+        replan="cloud.resume:replan_replacement",
         rollback_by="plan",
         fields={"drain", "seen"},
         steps=_REPLACE_MACHINES,

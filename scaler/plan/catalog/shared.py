@@ -46,7 +46,7 @@ SHARED_KEYS = {
     "plan.wants.growth": "pool sizes lifted uncordon",
     "plan.wants.growth.pool": "name what id",
     "plan.wants.growth.lifted.*": "on min max",
-    "fact": "intent host tokens powered_on boot_id hook action status key member id peer_url promoted removed voters "
+    "fact": "intent host tokens powered_on boot_id hook action status key member id peer_url voter removed voters "
     "quorum leader term from to snapshot revision hash etcd_endpoints etcd_endpoints_before operation there "
     "suspended_rebalancing",
     "fact.operation": _OPERATION,

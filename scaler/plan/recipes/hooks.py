@@ -15,8 +15,6 @@ if TYPE_CHECKING:
 
 # The step of a before-hook also runs the hooks for its undo.
 UNDO: dict[str, Any] = {action: action.replace("before", "undo") for action in get_args(BeforeAction)}
-# The steps that follow a complete change: the cluster's state does not show whether they ran.
-AFTERWARDS = frozenset({"hooks_after_add", "hooks_after_remove", "hooks_after_reboot", "hosts_powered_off"})
 _AFTER: dict[str, HookAction] = {
     "nodes_drained": "after-drain",
     "inventory_written": "after-add",

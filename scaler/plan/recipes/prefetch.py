@@ -11,14 +11,12 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
 
-CHANGE = "prefetch"
-
 
 def plan(cluster: Cluster, hosts: Sequence[Host], *, present: Iterable[str], warnings: Iterable[str] = ()) -> Plan:
     """Return the plan that fills the caches of ``hosts``; ``present`` are those that have everything already."""
     names = tuple(host.name for host in hosts)
     return Plan(
-        change=CHANGE,
+        change="prefetch",
         cluster=cluster.name,
         hosts=tuple(hosts),
         steps=(StepSpec(step="hosts_prefetched", hosts=names),) if names else (),

@@ -57,3 +57,8 @@ def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reb
         *together(nodes, "join_verified", "nodes_uncordoned"),
         *hooks.at(cluster, "after-reboot", batch),
     )
+
+
+def repair_steps(name: str, *, fence: bool) -> tuple[StepSpec, ...]:
+    """Return the steps that reboot a worker that is not Ready, or that ``fence`` it before its replacement."""
+    return together([name], "hosts_fenced") if fence else together([name], "reboot_requested", "hosts_booted")

@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Drain, NodeEntries, RecordedIdentity
     from scaler.plan.pods import Leaving
 
-CHECK = "pods_start"
-
 
 class RequestedHosts(NamedTuple):
     """The hosts to remove, which of them are permanently lost, and requested names that are already removed.
@@ -55,8 +53,7 @@ def plan(  # noqa: PLR0913 - all but two are named
     """
     names = [host.name for host in requested.hosts]
     batches = [tuple(names[at : at + max_unavailable]) for at in range(0, len(names), max_unavailable)]
-    steps = [*pod_start_steps(names, pods, dead=requested.dead)]
-    steps += [StepSpec(step="nodes_cordoned", hosts=tuple(names))] if names else []
+    steps = [*pod_start_steps(names, pods, dead=requested.dead), *together(names, "nodes_cordoned")]
     reset = reset_steps(entries, network=network)
     for batch in batches:
         steps += together(batch, "nodes_drained")
@@ -93,5 +90,4 @@ def pod_start_steps(
 ) -> tuple[StepSpec, ...]:
     """Return the step that checks whether new pods start, for those of ``names`` whose pods move to other nodes."""
     moving = {pod.node for pod in pods if pod.starts_elsewhere} - set(dead)
-    hosts = tuple(name for name in names if name in moving)
-    return (StepSpec(step=CHECK, hosts=hosts),) if hosts else ()
+    return together([name for name in names if name in moving], "pods_start")

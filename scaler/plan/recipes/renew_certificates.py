@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from scaler.model.certificates import Renewal
     from scaler.model.inventory import Cluster, Host
 
-CHANGE = "certs renew"
 BATCH = 25
 
 
@@ -53,7 +52,7 @@ def plan(
         *together([host.name for host in planned], "previous_certs_deleted"),
     )
     return Plan(
-        change=CHANGE,
+        change="certs renew",
         cluster=cluster.name,
         hosts=planned,
         steps=steps,

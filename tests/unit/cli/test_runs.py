@@ -9,12 +9,12 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.app.control_plane import add as add_master
-from scaler.app.runs import resume
 from scaler.app.workers import add as add_node
 from scaler.cli.main import app
 from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways import inventory
+from scaler.plan.catalog.changes import HOST_CHANGES
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 from tests.messages import naming
@@ -174,7 +174,7 @@ def test_a_host_that_the_inventory_lacks_is_resumed_from_the_journal(live: FakeS
 
 def test_a_change_that_cannot_be_resumed_is_refused(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
     killed(live, 3, "n1")
-    monkeypatch.delitem(resume._REPLAN, "add-node")
+    monkeypatch.setitem(HOST_CHANGES, "add-node", HOST_CHANGES["add-node"]._replace(replan=None))
     refused = envelope_of("runs", "resume", "--yes")
     assert "run the same command again" in refused["error"]["hint"]
 

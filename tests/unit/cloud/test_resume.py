@@ -48,7 +48,7 @@ class Session:
 
 def again(plan: PoolPlan, *offers: str) -> PoolPlan:
     session = cast("CloudSession", Session(offers))
-    return resume._plan_rest(session, plan, cast("Run", None), set(), lambda _: None)
+    return resume.replan_autoscaling(session, plan, resume.ResumedRun(cast("Run", None), (), lambda _: None))
 
 
 @pytest.mark.parametrize("offers", [(), ("autoscaler",)])

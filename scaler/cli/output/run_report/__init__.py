@@ -143,6 +143,6 @@ def _environment() -> jinja2.Environment:
     )
     env.filters["duration"] = _duration
     env.filters["hosts"] = lambda names: shown(host_list(names))
-    env.filters["step_title"] = lambda step: steps.find(step).title if step in steps.MODULES else step
+    env.filters["step_title"] = steps.title_of
     env.filters["utc"] = lambda time: f"{time.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     return env

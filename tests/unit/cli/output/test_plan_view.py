@@ -66,10 +66,6 @@ def line_with(output: str, start: str) -> str:
     return line
 
 
-def test_every_step_is_in_one_phase() -> None:
-    assert sorted(step for phase in plan_view.PHASES.values() for step in phase) == sorted(steps.MODULES)
-
-
 def test_add_master_fits_on_one_screen(planned: Show) -> None:
     output = planned("add-master m2 m3", "m2", "m3")
     assert len(output.splitlines()) <= 20

@@ -110,6 +110,10 @@ def test_how_to_reach_a_host_and_what_to_write_there_is_from_the_inventory(machi
         ("w1", "balancers_without", {"leaves": "masters"}),
         ("m1", "master_staged", {"leaves": "masters"}),
         ("m1", "master_staged", {"makes": "masters"}),
+        ("w1", "worker_certs_renewed", {"change": "reboot", "makes": ""}),
+        ("w1", "hosts_powered_on", {"change": "remove-node", "leaves": "workers"}),
+        ("m1", "hosts_out_of_service", {"change": "remove-master", "leaves": "masters"}),
+        ("m1", "kubelet_stopped", {"change": "remove-node", "leaves": "masters"}),
     ],
 )
 def test_a_forged_run_undoes_nothing_on_a_host_in_service(
@@ -136,6 +140,34 @@ def test_a_forged_run_does_not_run_the_hooks_of_a_removal_on_a_worker(machines: 
     inventory.move(machines.connect().cluster, context.hosts("n1"), "workers")
     machines.take_over("second", pull=True)
     assert machines.scaler("runs", "resume", "--plan")["data"]["plan"]["steps"] == []
+
+
+def test_a_new_run_does_not_undo_the_undeclared_step_of_a_run_that_it_continues(
+    machines: Controllers, run: str
+) -> None:
+    machines.overwrite(run, replaced(machines.events(run), "credentials_issued", "master_installed"))
+    machines.runs()
+    (copy,) = history.runs("prod")
+    assert history.earlier_runs(copy.must_be_understood(), [copy]).committed() == {"n1": naming("master_installed")}
+
+
+@pytest.mark.parametrize("fields", [{"upgrade": {"url": "hunter2"}}, {"reboot": {"boot_ids": {"n1": "hunter2"}}}])
+def test_an_undeclared_field_loses_its_value_and_its_run_is_refused(
+    machines: Controllers, run: str, fields: JsonObject
+) -> None:
+    events = appended(kind="step-fact", data={"password": "hunter2"})(machines.events(run))
+    events[0]["data"] |= fields
+    machines.overwrite(run, events)
+    refused = machines.scaler("runs", "resume", run, "--yes", exit_code=InputError.exit_code)["error"]
+    assert refused["message"] == naming("another version", *fields)
+    assert "hunter2" not in history.runs("prod")[0].path.read_text()
+
+
+@pytest.mark.parametrize("verb", ["resume", "rollback"])
+def test_a_change_of_a_later_release_is_refused(machines: Controllers, run: str, verb: str) -> None:
+    machines.overwrite(run, replaced(machines.events(run), '"add-node"', '"add-rack"'))
+    refused = machines.scaler("runs", verb, run, "--yes", exit_code=InputError.exit_code)["error"]
+    assert refused["message"] == naming("add-rack", "cannot be")
 
 
 def test_the_own_journal_counts_unless_it_is_behind_the_shared_one(machines: Controllers, run: str) -> None:

@@ -1,0 +1,47 @@
+"""A property of every test that runs a recipe's plan in the test's process: the catalogs declare all of the run."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.engine.runner import Runner
+from scaler.plan.catalog.changes import UNKNOWN
+from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.engine.events import Event
+    from scaler.plan.plan import AnyPlan
+
+
+def undeclared_parts(plan: AnyPlan) -> set[str]:
+    """Return the steps and fields of ``plan`` that its entry in the catalog of changes lacks."""
+    if plan.kind is UNKNOWN:
+        return {f"the change {plan.change}"}
+    keys = {*SHARED_KEYS["plan"].split(), *LOCAL_KEYS["plan"].split(), *plan.kind.fields}
+    fields = {key for key, value in plan.to_json().items() if value and key not in keys}
+    steps = {spec.step for spec in plan.steps for name in spec.hosts if spec.step not in plan.declared_steps(name)}
+    return {f"{name} of {plan.change}" for name in fields | steps}
+
+
+class Undeclared(set[str]):
+    def on_event(self, event: Event) -> None:
+        if event.kind == "step-fact":
+            self.update(f"the fact {key}" for key in event.data.keys() - SHARED_KEYS["fact"].split())
+
+
+@pytest.fixture(autouse=True)
+def undeclared() -> Iterator[Undeclared]:
+    found, journalled = Undeclared(), Runner.journalled
+
+    def checking(runner: Runner, plan: AnyPlan, run: str, context: Any, observers: Any, *more: Any) -> Any:
+        found.update(undeclared_parts(plan))
+        return journalled(runner, plan, run, context, [*observers, found], *more)
+
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(Runner, "journalled", checking)
+        yield found
+    assert not found, f"not declared in scaler/plan/catalog: {sorted(found)}"

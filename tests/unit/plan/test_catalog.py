@@ -1,0 +1,137 @@
+"""A step, a change or a field that the catalogs lack fails a test. tests/declared_plans.py checks the runs."""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import json
+import re
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, Any, get_args, get_origin
+
+import pytest
+from pydantic import BaseModel
+
+import scaler
+from scaler import steps
+from scaler.engine import history
+from scaler.engine.shared.content import NOT_SHARED, Filter
+from scaler.jobs.actions import Action
+from scaler.jobs.cronjob import rbac
+from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
+from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS
+from scaler.plan.catalog.steps import STEPS, Right, Tag
+from scaler.plan.plan import Plan
+from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.recipes import together
+from tests.declared_plans import undeclared_parts
+from tests.fakes import context
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+ROOT = Path(scaler.__file__).parent
+RELEASED = Path(__file__).parents[2] / "released"
+CHANGES = [*HOST_CHANGES.values(), *POOL_CHANGES.values()]
+CHANGE_NAMES = {*HOST_CHANGES, *POOL_CHANGES}
+
+
+def sources(pattern: str = "") -> Iterator[tuple[str, str]]:
+    for path in ROOT.rglob("*.py"):
+        if re.match(pattern, name := str(path.relative_to(ROOT))):
+            yield name, path.read_text(encoding="utf-8")
+
+
+def test_the_catalog_has_each_step_that_is_implemented() -> None:
+    names = (name.removesuffix(".py").replace("/", ".") for name, _ in sources("(cloud/)?steps/(?!.*__init__)"))
+    values = [value for name in names for value in vars(importlib.import_module(f"scaler.{name}")).values()]
+    implemented = {value for value in values if hasattr(type(value), "apply") and hasattr(value, "title")}
+    assert implemented == {steps.find(name) for name in STEPS}
+
+
+def test_each_step_belongs_to_a_change() -> None:
+    assert {step for each in CHANGES for step in (*each.join_steps, *each.leave_steps, *each.steps)} == set(STEPS)
+
+
+def test_the_catalog_has_each_change_that_a_recipe_names() -> None:
+    named = {each for _, text in sources(".*recipe") for each in re.findall(r'(?:change=|CHANGE = )"(.*?)"', text)}
+    assert {"add-node", "pool-delete"} < named <= CHANGE_NAMES
+
+
+def test_each_change_is_complete() -> None:
+    for change in CHANGES:
+        assert change.replan is None or callable(resolve_name(f"scaler.{change.replan}"))
+        assert bool(change.group) is bool(change.join_steps or change.leave_steps)
+        assert bool(change.abandon_advice) is (change.effect == "maintenance")
+        assert set(change.words) <= {*change.join_steps, *change.leave_steps, *change.steps}
+
+
+def test_each_action_that_makes_a_run_has_a_change() -> None:
+    actions = {get_args(each.model_fields["do"].annotation)[0]: each for each in get_args(get_args(Action)[0])}
+    with_run = {name for name, each in actions.items() if each.model_construct(renew=True).makes_run}
+    assert {action for change in CHANGES for action in change.job_actions} == with_run
+
+
+def test_each_right_has_rules_and_each_tag_has_a_step_and_a_reader() -> None:
+    assert {right for step in STEPS.values() for right in step.rights} == set(get_args(Right)) == set(rbac.GRANTS)
+    assert {tag for step in STEPS.values() for tag in step.tags} == set(get_args(Tag))
+    code = "".join(text for _, text in sources("(?!plan/catalog)"))
+    assert [tag for tag in get_args(Tag) if f'"{tag}"' not in code] == []
+
+
+def test_only_the_catalog_and_the_recipes_name_steps() -> None:
+    quoted = re.compile(f"[\"']({'|'.join(STEPS)})[\"']")
+    assert {name: found for name, text in sources("(?!plan/catalog|.*recipe)") if (found := quoted.findall(text))} == {}
+
+
+def test_engine_jobs_and_output_compare_no_name_of_a_change() -> None:
+    named = re.compile(
+        rf"\b(plan|run|self)\.change\b|'({'|'.join(CHANGE_NAMES)})'|\b(ROLLBACK|ABANDON|CHANGE|REPAIR)\b"
+    )
+    comparisons = [
+        f"{name}: {ast.unparse(node)}"
+        for name, text in sources("engine/|jobs/|cli/output/")
+        for node in ast.walk(ast.parse(text))
+        if isinstance(node, ast.Compare | ast.MatchValue) and named.search(ast.unparse(node))
+    ]
+    assert comparisons == []
+
+
+def stored_keys(annotation: Any, path: str) -> Iterator[str]:
+    """Yield the path of each key in the JSON form of ``annotation``, except inside values that stay local."""
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        annotation.model_rebuild()
+        for name, field in annotation.model_fields.items():
+            key = field.serialization_alias or name
+            if not field.exclude:
+                yield f"{path}.{key}"
+                if key not in LOCAL_KEYS.get(path, "").split():
+                    yield from stored_keys(field.annotation, f"{path}.{key}")
+    for inner in get_args(annotation):
+        yield from stored_keys(inner, f"{path}.*" if get_origin(annotation) is dict else path)
+
+
+def test_each_key_of_a_plan_is_either_shared_or_local() -> None:
+    shared, local = (
+        {f"{path}.{key}" for path, keys in table.items() if path.startswith("plan") for key in keys.split()}
+        for table in (SHARED_KEYS, LOCAL_KEYS)
+    )
+    shared |= {f"plan.{key}" for change in CHANGES for key in change.fields}
+    assert not shared & local
+    # Other machines must know that a reboot has a command, so it gets the placeholder.
+    assert {*stored_keys(Plan, "plan"), *stored_keys(PoolPlan, "plan")} == {*shared, *local, "plan.reboot.command"}
+
+
+@pytest.mark.parametrize("path", sorted(RELEASED.glob("**/runs/*.jsonl")), ids=lambda path: path.stem)
+def test_a_released_journal_has_only_declared_steps_fields_and_facts(path: Path) -> None:
+    run, shared = history.read(path), Filter()
+    assert undeclared_parts(run.must_be_understood()) == set()
+    lines = b"".join(map(shared.line, run.events)).decode()
+    assert set(re.findall(rf'"(\w+)":{re.escape(json.dumps(NOT_SHARED))}', lines)) <= {"command"}
+
+
+def test_a_plan_with_a_step_or_a_field_of_another_change_is_found() -> None:
+    wrong = {"change": "reboot", "adds_to": "", "steps": together(["n1"], "member_removed"), "to_standby": True}
+    plan = context.plan(context.hosts("n1")).model_copy(update=wrong)
+    assert undeclared_parts(plan) == {"member_removed of reboot", "to_standby of reboot"}
