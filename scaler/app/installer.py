@@ -11,7 +11,7 @@ from scaler.drivers.installer.compare import differences
 from scaler.drivers.installer.update import Update, manual_edit_message, usual_lines
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
-from scaler.plan.catalog.steps import STEPS
+from scaler.plan.catalog.steps import STEPS, has_tag
 from scaler.plan.plan import Plan
 
 if TYPE_CHECKING:

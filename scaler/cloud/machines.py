@@ -45,7 +45,7 @@ class Machines:
         instance = next((each for each in self.in_pool(pool) if each.is_node(node.name, node.spec.provider_id)), None)
         if instance is None and not known:
             must_match_nodes(pool, self.in_pool(pool), [node], self._nodes)
-        return NodeMachine.of(pool, instance) if instance else NodeMachine(pool=pool.id, instance="")
+        return NodeMachine.from_instance(pool, instance) if instance else NodeMachine(pool=pool.id, instance="")
 
     def of_deleted_node(self, name: str, known: NodeMachine | None) -> NodeMachine | None:
         """Return the machine of a deleted Node, by the Node's name or the machine's ID; None if it no longer exists.
@@ -63,7 +63,7 @@ class Machines:
                 if node and each.id == name:
                     raise InputError(f"{name} is the machine of node {node.name}", hint="name the node")
                 if not node and each.state != "leaving" and name in {each.id, each.node}:
-                    return NodeMachine.of(pool, each)
+                    return NodeMachine.from_instance(pool, each)
                 others += [each.id] if each.state == "running" and not node else []
         if others:
             raise GuardError(

@@ -78,7 +78,7 @@ def plan_for(
 
     ``state`` and ``workload`` are those that the choice was made from.
     """
-    found = {name: NodeMachine.of(pool, instance) for name, instance in leaving.items()}
+    found = {name: NodeMachine.from_instance(pool, instance) for name, instance in leaving.items()}
     machines = Machines(session.cloud, [pool], state.nodes)
     return _plan(session, found, machines, state, workload, drain, max_unavailable, autoscaler)
 

@@ -26,10 +26,10 @@ if TYPE_CHECKING:
 
 
 class FromModel(Value):
-    """How new workers are built; ``compared`` is the running node that equals the model.
+    """How new workers of an adopted cluster are built; ``compared`` is the running node that equals the model.
 
-    ``routes`` are the pod CIDRs of the existing nodes, by address. ``pod_cidrs`` are those of new nodes, by name, if
-    the cluster allocates none. ``images`` are digests of archives, by image.
+    ``routes`` are the pod CIDRs of the existing nodes, by address. ``pod_cidrs`` are the pod CIDRs of new nodes, by
+    name, if the cluster allocates none. ``images`` are the digests of image archives, by image.
     """
 
     model: WorkerModel
@@ -42,7 +42,7 @@ class FromModel(Value):
 
 
 class FromMaster(Value):
-    """The files that a new master or etcd member gets from its ``reference``, and those that are issued for it."""
+    """The files of a new master or etcd member: ``copied`` from the ``reference`` host, or newly ``issued``."""
 
     reference: str
     copied: tuple[str, ...]
@@ -50,9 +50,13 @@ class FromMaster(Value):
 
 
 class NodeEntries(Value):
-    """The existing hosts that name each node: in /etc/hosts, and with a ``route`` in a ``file``, ``after`` a line."""
+    """The lines that existing hosts have for each node.
 
-    # What a new host gets in its own /etc/hosts.
+    The hosts in ``names_on`` list each node in /etc/hosts. The hosts in ``routes_on`` have a ``route`` to each node's
+    pods in a ``file``, ``after`` a given line.
+    """
+
+    # The lines for the new host's own /etc/hosts.
     hosts: tuple[str, ...] = ()
     names_on: tuple[str, ...] = ()
     routes_on: tuple[str, ...] = ()
@@ -64,7 +68,7 @@ class NodeEntries(Value):
 
     @property
     def untouched(self) -> str:
-        """What stays as it is on other hosts; empty if none has entries."""
+        """Return the plan's text for "Not changed"; empty if no existing host has entries."""
         return "all other lines, files and services of the other hosts" if self.names_on or self.routes_on else ""
 
 
@@ -86,7 +90,7 @@ class StepSpec(Value):
 
 
 class Drain(Value):
-    """Options for draining a node, named like those of ``kubectl drain``; ``timeout`` is in seconds.
+    """Options for draining a node, named as in ``kubectl drain``; ``timeout`` is in seconds.
 
     With ``keep_cordon`` a node that could not be drained stays cordoned. With ``allow_pending`` pods are evicted
     although they fit on no other node. With ``respect_annotations`` the annotations of autoscalers protect pods and
@@ -106,7 +110,7 @@ class Drain(Value):
 class Reboots(Value):
     """How hosts are rebooted; timeouts are in seconds, and ``command`` is a shell line that runs before the reboot.
 
-    ``boot_ids`` are the boots that are to end, of hosts that an earlier run began to reboot or that do not answer.
+    ``boot_ids`` has the old boot ID of each host that an earlier run began to reboot, or that does not answer.
     """
 
     command: str = ""
@@ -118,11 +122,10 @@ class Reboots(Value):
 
 
 class ExistingNodes(Value):
-    """What a joining node takes over from the existing nodes of the cluster.
+    """The settings that a joining node takes over from the existing nodes.
 
-    ``inherited_variables`` are role variables (Ansible) and their values on the existing nodes. ``needs_join_step``
-    means that the CNI needs a step of its own: it keeps objects for each node in its own API, or has a check of its
-    own.
+    ``inherited_variables`` are variables of Ansible roles. The CNI ``needs_join_step`` if it keeps objects for each
+    node in its own API, or has a check of its own.
     """
 
     inherited_variables: dict[str, str] = Field(default={})
@@ -132,8 +135,8 @@ class ExistingNodes(Value):
 class RecordedIdentity(Value):
     """The identity of a host at planning; a host or Node that has another UID or machine ID later is not changed.
 
-    ``uid`` is that of the Node, empty if the Node was not found. ``machine_id`` is that of the host; for a
-    permanently lost host, it is the one that its Node has. A host without scaler's ``receipt`` was set up by another
+    ``uid`` is the Node's UID, empty if the Node was not found. ``machine_id`` is read from the host, or from the
+    Node if the host is permanently lost. A host without scaler's ``receipt`` was set up by another
     installer; ``credentials`` are the files that are deleted on such a host.
     """
 
@@ -144,35 +147,35 @@ class RecordedIdentity(Value):
 
 
 class AnyPlan(AliasedValue):
-    """What one run will do, in order, on hosts or in a cloud: the part that the engine, the journal and the output use.
+    """The steps of one run, in order: the fields that plans for hosts and plans for a cloud's pools have in common.
 
-    ``on_failure`` is what happens when a host fails: with ``isolate`` it is rolled back and the others continue, with
-    ``undo`` all unfinished hosts are rolled back, except that those past a step which cannot be undone are finished,
-    with ``undo-all`` all hosts are rolled back and the run ends, with ``stop`` the run ends without a rollback.
-
-    ``identities`` identifies the hosts that are removed, to verify that each is
-    still the same machine; ``pods`` are the pods that are moved or deleted with them. ``dead`` are those of ``hosts``
-    that were verified to be permanently lost; no step ever contacts them. ``without_api`` marks a change that is made
-    while no API server answers: it cannot hold a Lease. ``resumes`` and ``rolls_back`` name the earlier run that this
-    one resumes or rolls back. With ``allow_untested``, nodes go into service even if no test pod can be created.
+    ``on_failure`` applies when a host fails. With ``isolate``, that host is rolled back and the other hosts continue.
+    With ``undo``, all unfinished hosts are rolled back, but hosts past a point of no return are finished. With
+    ``undo-all``, all hosts are rolled back and the run ends. With ``stop``, the run ends without a rollback.
     """
 
     change: str
     cluster: str
     hosts: tuple[Subject, ...]
     steps: tuple[StepSpec, ...]
+    # Requested hosts that are in the wanted state already.
     present: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     untouched: str = ""
     on_failure: Literal["isolate", "undo", "undo-all", "stop"] = "isolate"
     removes_from: str = Field(default="", validation_alias="leaves", serialization_alias="leaves")
+    # The hosts that are added by a plan that also removes hosts.
     joins: tuple[str, ...] = ()
+    # The hosts that were verified to be permanently lost; no step contacts them.
     dead: tuple[str, ...] = ()
+    # No API server answers, so the run cannot begin with the Lease.
     without_api: bool = False
     drain: Drain | None = None
+    # The names of earlier runs.
     resumes: str = ""
     rolls_back: str = ""
     identities: dict[str, RecordedIdentity] = Field(default={}, validation_alias="seen", serialization_alias="seen")
+    # The pods of the nodes that are drained.
     pods: tuple[Leaving, ...] = ()
     allow_untested: bool = Field(default=False, exclude_if=lambda value: not value)
     of_pools: ClassVar[bool] = False
@@ -202,7 +205,7 @@ class AnyPlan(AliasedValue):
     def next_commands(self, run: str, *, undoable: bool = True) -> str:
         """Return the commands with which an operator can continue or roll back the incomplete ``run`` of this plan.
 
-        Unless it is ``undoable``, all its incomplete hosts are past a step that cannot be undone.
+        The run is ``undoable`` if one of its incomplete hosts has not passed a point of no return.
         """
         if self.rolls_back:
             return f"scaler runs rollback {self.rolls_back}"
@@ -210,7 +213,7 @@ class AnyPlan(AliasedValue):
         return f"{resume}, or scaler runs rollback {run}" if undoable and self.kind.rollback_by else resume
 
     def intent_for(self, name: str) -> tuple[str, ...]:
-        """Return what the plan does with host ``name``; a later plan that returns the same continues this one."""
+        """Return the plan's goal for the host ``name``; a later plan with the same goal continues this plan."""
         del name
         return (self.change,)
 
@@ -234,21 +237,11 @@ class AnyPlan(AliasedValue):
 
 
 class Plan(AnyPlan):
-    """What one run will do to hosts.
-
-    ``adds_to`` is the group that hosts are added to, empty if they stay in their group. ``removes_from`` is the group
-    that hosts are removed from. ``joins`` are the hosts that are added by a plan that also removes some, to replace one
-    by another. ``allow_even`` is the operator's option ``--allow-even``. ``inherited_variables`` are role variables
-    that new nodes take over from the existing ones. With ``to_standby`` the removed hosts return to standby, and keep
-    what they need for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks``
-    are put on the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
-    ``endpoint_moves`` are the changes of scaler's own settings that name a leaving master. ``balancer_files`` are the
-    files of existing load balancers that are edited. ``candidates`` are the hosts that later runs of the same command
-    may change. ``skipped`` are hosts that need a change and do not get it, with the reason; journals lack them.
-    """
+    """The plan of one run on the hosts of a self-managed cluster."""
 
     hosts: tuple[Host, ...]
     present: tuple[NodeName, ...] = ()
+    # Groups of the inventory; both are empty if hosts stay in their groups. A removal keeps the default of adds_to.
     adds_to: Literal["", "workers", "masters", "etcd"] = Field(
         default="workers", validation_alias="makes", serialization_alias="makes"
     )
@@ -259,20 +252,27 @@ class Plan(AnyPlan):
     dead: tuple[NodeName, ...] = ()
     allow_even: bool = False
     inherited_variables: dict[str, str] = Field(default={}, validation_alias="follows", serialization_alias="follows")
+    # Removed hosts return to standby, and keep their binaries and images for the next join.
     to_standby: bool = False
+    # The requested number of workers, if no hosts were named.
     sizing: Sizing | None = None
+    # The labels and taints that joining Nodes get, or that are saved from leaving Nodes.
     marks: dict[NodeName, Marks] = Field(default={})
+    # The next three fields are for adopted clusters.
     from_model: FromModel | None = None
     from_master: FromMaster | None = None
     entries: NodeEntries | None = None
     identities: dict[NodeName, RecordedIdentity] = Field(
         default={}, validation_alias="seen", serialization_alias="seen"
     )
+    # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
+    # The hosts that later runs of the same command may change.
     candidates: Candidates = Field(default={}, exclude_if=lambda hosts: not hosts)
+    # The hosts that need a change and do not get it, with the reason.
     skipped: dict[str, str] = Field(default={}, exclude=True)
 
     @property
@@ -294,9 +294,9 @@ class Plan(AnyPlan):
         return next(host for host in self.hosts if host.name == name)
 
     def intent_for(self, name: str) -> tuple[str, ...]:
-        """Return what the plan does with the host called ``name``; a host with another address is another host.
+        """Return the plan's goal for the host ``name``; a host with another address is another host.
 
-        A host that was permanently lost in the meantime is removed by other steps, so the result is another one, too.
+        A host that was permanently lost in the meantime is removed by other steps, so its goal differs, too.
         """
         address = str(self.host(name).address)
         if self.kind.effect == "maintenance":
@@ -332,5 +332,5 @@ class Plan(AnyPlan):
         return bool(self.removes_from) and host.name not in self.joins
 
     def reachable(self, hosts: Iterable[Host]) -> list[Host]:
-        """Return those of ``hosts`` that may be contacted."""
+        """Return ``hosts`` without the permanently lost hosts."""
         return [host for host in hosts if host.name not in self.dead]

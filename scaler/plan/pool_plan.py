@@ -1,4 +1,4 @@
-"""Define plans for the node pools of a managed cluster: the usual steps, and what is requested from the cloud."""
+"""Define plans for the node pools of a managed cluster: the usual steps, and the requests to the cloud."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Autoscaler = Literal["", "keep", "pin", "disable"]
 
 
 class PoolUnit(Subject):
-    """What a step of a plan for a cloud is for: a pool, a Node, or a machine by its ID."""
+    """The subject of a step on a managed cluster: a pool, a Node, or a machine by its ID."""
 
     what: Literal["pool", "node", "machine"]
     id: str = ""
@@ -36,13 +36,13 @@ class NodeMachine(Value):
     prepaid: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @classmethod
-    def of(cls, pool: Pool, instance: Instance) -> NodeMachine:
-        """Return what a plan records of ``instance``."""
+    def from_instance(cls, pool: Pool, instance: Instance) -> NodeMachine:
+        """Return the plan's record of ``instance``."""
         return cls(pool=pool.id, instance=instance.id, attached=instance.attached, prepaid=instance.prepaid)
 
     @property
     def lowers_size(self) -> bool:
-        """Return whether its removal lowers the pool's size; that was done already if the machine no longer exists."""
+        """Return whether the removal lowers the pool's size; an attached or terminated machine does not count."""
         return bool(self.instance) and not self.attached
 
 
@@ -57,9 +57,9 @@ class NodesToVerify(Value):
 
 
 class Replacement(Value):
-    """The replacement of a pool by the ``new`` one, or of the ``node`` on one ``instance`` of it.
+    """The replacement of a whole pool by a ``new`` pool, or of one ``node`` with its ``instance``.
 
-    ``size``, ``limits`` and the IDs of the ``machines`` are those of the pool before the first run. ``surge`` is the
+    ``size``, ``limits`` and the IDs of the ``machines`` describe the pool before the first run. ``surge`` is the
     number of nodes that are added at a time.
     """
 
@@ -74,17 +74,17 @@ class Replacement(Value):
     max_unavailable: int = 1
 
     def is_same(self, other: Replacement) -> bool:
-        """Return whether ``other`` replaces the same; a later run may have other options."""
+        """Return whether ``other`` replaces the same pool or node; a later run may have other options."""
         return (self.pool, self.new, self.instance) == (other.pool, other.new, other.instance)
 
     @property
     def display_name(self) -> str:
-        """Return what is replaced, for messages."""
+        """Return the replaced pool or node, for messages."""
         return f"pool {self.pool.name} by {self.new.name}" if self.new else f"node {self.node}"
 
 
 class Growth(Value):
-    """What one run of a replacement does with the ``pool`` that gets the pods; in a rollback, that is the old one.
+    """The changes of one run of a replacement to the ``pool`` that gets the pods: in a rollback, the old pool.
 
     ``sizes`` has the size that the pool needs before a node is drained, by the first node of each round. ``lifted`` are
     the limits of pools during the run, by name. ``uncordon`` are nodes of the pool that an earlier run has cordoned.
@@ -97,9 +97,9 @@ class Growth(Value):
 
 
 class Wants(Value):
-    """What is requested from a cloud; only the fields that the change needs are set.
+    """The requests to a cloud; only the fields that the change needs are set.
 
-    ``size`` is the absolute target size. ``before`` is the target size at planning, and ``had`` the one before the
+    ``size`` is the absolute target size. ``before`` is the target size at planning, and ``had`` the size before the
     first run of this change, to which a rollback returns. ``begun`` is the cloud's operation of an earlier run that
     this run continues. ``there`` has the UIDs, by name, of the pool's Nodes at the beginning of this change, to find
     out which were added and removed; None if they were not read. ``verify`` selects the Nodes to test. With
@@ -126,7 +126,7 @@ class Wants(Value):
 
 
 class PoolPlan(AnyPlan):
-    """What one run will request from a cloud; it has a ``sizing`` if scaler chose the nodes that leave."""
+    """The plan of one run on a managed cluster; it has a ``sizing`` if scaler chose the nodes that leave."""
 
     hosts: tuple[PoolUnit, ...]
     wants: Wants

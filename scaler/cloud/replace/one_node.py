@@ -79,7 +79,7 @@ def plan(session: CloudSession, request: ReplaceRequest) -> PoolPlan:
     size = pool.target if new or pool.target > replacement.size else peak
     work = work._replace(
         rounds=[Round(size, (name,))],
-        machines={name: NodeMachine.of(pool, old)},
+        machines={name: NodeMachine.from_instance(pool, old)},
         drained=forecast.check_drain(session, state, [node] if node else [], request.options.drain, pool),
         trims=size > replacement.size + 1,
         warnings=prepaid_warnings([old]),

@@ -108,6 +108,8 @@ def _in_order(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node]) 
     others = [machine for name, machine in sorted(machines.items()) if name not in first]
     names = [*first, *(pairs[each.id].name for each in zones.fullest_first(others, others, len(others)))]
     return {
-        name: NodeMachine.of(pool, machines[name]) if name in machines else NodeMachine(pool=pool.id, instance="")
+        name: NodeMachine.from_instance(pool, machines[name])
+        if name in machines
+        else NodeMachine(pool=pool.id, instance="")
         for name in names
     }

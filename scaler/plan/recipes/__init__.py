@@ -23,7 +23,7 @@ def together(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
 def member_by_member(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
     """Return ``steps`` that change etcd's members, for one host after the other.
 
-    Between two changes etcd has to be stable, and a snapshot is taken; before the first one, the recipe does that.
+    Between two changes etcd has to be stable, and a snapshot is taken; the recipe does both before the first.
     """
     return tuple(
         spec

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def _runbook(hosts: Sequence[str], new: Sequence[str]) -> tuple[StepSpec, ...]:
-    """Return the steps for ``hosts``; those that are not ``new`` already vote in etcd."""
+    """Return the steps for ``hosts``; a host that is not ``new`` already votes in etcd."""
     return (
         *together(new, "etcd_steady", "etcd_snapshot", "master_staged"),
         # Nothing is rolled back on a host after its promotion.

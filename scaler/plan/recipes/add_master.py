@@ -1,4 +1,4 @@
-"""Add masters; whatever can fail is tried first on all of them, while everything can still be rolled back.
+"""Add masters; files, load balancers and API servers are tested first, while all hosts can still be rolled back.
 
 Only etcd's members join one at a time, and nothing else happens between them: two voting members tolerate no failure.
 """
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class MasterBuild(NamedTuple):
-    """What depends on the installer in a plan that adds masters or members of etcd; by default, for the templates.
+    """The installer's part of a plan that adds masters or etcd members; the defaults are for scaler's templates.
 
     A master's node joins before its etcd member (``early_node``), after its control plane (``late_node``), or never.
     ``leftovers`` are paths that a new host must not have yet. The plan records the two sources and the ``entries``.
@@ -42,6 +42,8 @@ class MasterBuild(NamedTuple):
 
 
 TEMPLATES = MasterBuild()
+# An adopted master without a kubelet still needs the other hosts in its /etc/hosts.
+WITHOUT_NODE = MasterBuild(before_start=("entries_added",), late_node=None)
 JOIN_ETCD = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
 
 
@@ -54,7 +56,7 @@ def _runbook(
     own_etcd: bool,
     network: bool,
 ) -> tuple[StepSpec, ...]:
-    """Return the steps for ``hosts``; those that are not ``new`` already vote in etcd or are load balancer backends."""
+    """Return the steps for ``hosts``; a host that is not ``new`` already votes in etcd or is a backend."""
 
     def join(*steps: str) -> tuple[StepSpec, ...]:
         return tuple(spec for step in steps for spec in together(hosts if step == "join_verified" else no_nodes, step))
@@ -72,7 +74,7 @@ def _runbook(
         *join(*early[-1:]),
         *together(hosts, "control_plane_started", "balancers_updated"),
         *join(*late),
-        # The other API servers restart last: a controller manager that lost its own allocates nothing for 30 s.
+        # The other API servers restart last: after that, their controller managers allocate no pod CIDR for 30 s.
         *together(hosts, "etcd_lists_rolled", "sets_equal", "inventory_written"),
     )
 
@@ -116,7 +118,7 @@ def plan(  # noqa: PLR0913 - all but four are named
     existing: ExistingNodes = add_node.NOTHING,
     build: MasterBuild = TEMPLATES,
 ) -> Plan:
-    """Return the plan that makes ``hosts`` masters; empty if all of them are already."""
+    """Return the plan that makes ``hosts`` masters; empty if all of them are masters already."""
     changing = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
     risks = quorum_warnings([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
     risks += _vip_warnings(cluster, changing) + single_master_warnings(cluster)
@@ -145,7 +147,7 @@ def plan(  # noqa: PLR0913 - all but four are named
 
 
 def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
-    """Return a warning if the masters are the load balancers, and a new one will not be."""
+    """Return a warning if the masters are the load balancers, and a new master will not be a load balancer."""
     balancers = [host.name for host in cluster.loadbalancers]
     others = ", ".join(host.name for host in new if host.name not in balancers)
     if not (cluster.settings.vip and others and any(master.name in balancers for master in cluster.masters)):

@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
 NOTHING = ExistingNodes()
-# A host that is a node already needs only these.
+# A host that is a node already needs only these steps.
 _FOR_NODES_TOO = ("join_verified", "inventory_written")
 
 
 class NodeBuild(NamedTuple):
-    """How new nodes get their credentials and files: the ``steps``, and what the plan records for these."""
+    """How new nodes get their credentials and files: the ``steps``, and the data that the steps need."""
 
     steps: tuple[str, ...] = ("credentials_issued", "worker_installed")
     source: FromModel | None = None
@@ -43,6 +43,7 @@ class NodeBuild(NamedTuple):
 
 
 TEMPLATES = NodeBuild()
+MODEL_STEPS = ("certificates_issued", "entries_added", "model_installed")
 
 
 def node_steps(build: NodeBuild = TEMPLATES, *, network: bool) -> tuple[str, ...]:

@@ -18,7 +18,7 @@ _MANY_BATCHES = 30
 
 
 def add_to(plan: Plan, found: EtcdList, staying: Sequence[str], joining: Sequence[str]) -> Plan:
-    """Return ``plan`` with the step, if the list differs from the client URLs ``staying`` and ``joining``.
+    """Return ``plan`` with the update, if the list differs from the URLs of ``staying`` and ``joining`` members.
 
     Raises GuardError if scaler cannot update the list, and the list has no member that stays.
     """
@@ -46,13 +46,16 @@ def add_to(plan: Plan, found: EtcdList, staying: Sequence[str], joining: Sequenc
             "for a faster restart, raise maxUnavailable first: "
             f"scaler kubectl -- -n {found.namespace} edit daemonset {found.daemonset}"
         )
-    steps = _steps(plan, works=found.reaches(staying) and not found.restart_until)
+    steps = _steps(plan, has_member=found.reaches(staying) and not found.restart_until)
     untouched = f"{plan.untouched}; but the CNI's pods restart"
     return plan.model_copy(update={"steps": steps, "untouched": untouched, "warnings": (*plan.warnings, *warnings)})
 
 
-def _steps(plan: Plan, *, works: bool) -> tuple[StepSpec, ...]:
-    """Return the steps with one update; with two, unless the network ``works`` without the lost member."""
+def _steps(plan: Plan, *, has_member: bool) -> tuple[StepSpec, ...]:
+    """Return the plan's steps with the update of the list.
+
+    If a lost member is replaced, the list is also updated right after the removal, unless it ``has_member`` that runs.
+    """
     steps, last = list(plan.steps), {spec.step: at for at, spec in enumerate(plan.steps)}
     if not plan.adds_to and not plan.removes_from:
         return (*steps, StepSpec(step=STEP, hosts=plan.present))
@@ -60,7 +63,7 @@ def _steps(plan: Plan, *, works: bool) -> tuple[StepSpec, ...]:
         # All new members vote by then, and no running member has left.
         at = last["etcd_lists_rolled"]
         steps.insert(at, StepSpec(step=STEP, hosts=steps[at].hosts))
-    if plan.dead and not (plan.joining and works):
+    if plan.dead and not (plan.joining and has_member):
         # etcd's quorum does not wait for the restarts.
         steps.insert(last["member_removed"] + 1, StepSpec(step=STEP, hosts=plan.dead))
     return tuple(steps)

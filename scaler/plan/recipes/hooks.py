@@ -31,7 +31,7 @@ def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[Step
 
 
 def around(cluster: Cluster, steps: Iterable[StepSpec], first: BeforeAction | None = None) -> tuple[StepSpec, ...]:
-    """Return ``steps`` with hooks: ``first`` for all hosts, those around each drain, and those after the inventory."""
+    """Return ``steps`` with hooks: ``first`` at the start, around each drain, and after the inventory is written."""
     steps = tuple(steps)
     result = [*at(cluster, first, [*dict.fromkeys(name for spec in steps for name in spec.hosts)])] if first else []
     for spec in steps:

@@ -1,4 +1,4 @@
-"""Copy what workers need to hosts on standby: all at once, and a failed host does not stop the others."""
+"""Copy binaries and images to hosts on standby: all at once, and a failed host does not stop the others."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def plan(cluster: Cluster, hosts: Sequence[Host], *, present: Iterable[str], warnings: Iterable[str] = ()) -> Plan:
-    """Return the plan that fills the caches of ``hosts``; ``present`` are those that have everything already."""
+    """Return the plan that fills the caches of ``hosts``; the caches of the ``present`` hosts are complete."""
     names = tuple(host.name for host in hosts)
     return Plan(
         change="prefetch",

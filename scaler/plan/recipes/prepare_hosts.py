@@ -18,7 +18,7 @@ _EARLIER = {"hooks_before_add", "hosts_powered_on", "preflight_passed"}
 
 
 def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[str] = ()) -> Plan:
-    """Return ``plan`` with the ``needed`` preparations; those of the hosts in ``to_boot`` are not known yet."""
+    """Return ``plan`` with the ``needed`` preparations; the hosts in ``to_boot`` are inspected after their boot."""
     names = tuple(host.name for host in plan.hosts if host.name in needed or host.name in to_boot)
     if not names or plan.empty:
         return plan

@@ -23,7 +23,7 @@ REPAIRED_ANNOTATION = "scaler.dev/rebooted-for-repair"
 
 
 class RebootStates(NamedTuple):
-    """The hosts that have a Node, those that can be drained, and those that an earlier run has rebooted."""
+    """Names of hosts: ``nodes`` have a Node, ``ready`` can be drained, ``rebooted`` by an earlier run."""
 
     nodes: Collection[str]
     ready: Collection[str]
@@ -31,7 +31,7 @@ class RebootStates(NamedTuple):
 
 
 def batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:
-    """Return the hosts that reboot together; those that an earlier run has ``begun`` are finished first."""
+    """Return the hosts that reboot together; the hosts that an earlier run has ``begun`` are finished first."""
     single, found = cluster.control_plane, list[tuple[str, ...]]()
     for part, first in (([n for n in names if n in begun], len(names)), ([n for n in names if n not in begun], 1)):
         workers = tuple(name for name in part if name not in single)
@@ -49,7 +49,7 @@ def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reb
         *together(nodes, "nodes_cordoned_for_reboot"),
         *hooks.around(cluster, together([name for name in running if name in states.ready], "nodes_drained")),
         *together(running, *only_if(serves, "hosts_out_of_service")),
-        # A host whose reboot was requested before has run it.
+        # A host whose reboot was requested before has run the command.
         *together([name for name in running if name not in how.boot_ids], *only_if(how.command, "command_run")),
         *together(running, *only_if(any(host.name in batch for host in cluster.etcd), "leader_moved")),
         *together(running, "reboot_requested"),

@@ -26,7 +26,7 @@ WITHOUT_API = ("etcd_steady", "etcd_snapshot", "member_removed", "rest_left")
 class Removal(NamedTuple):
     """The state of the hosts to remove, in the order of their removal.
 
-    ``voting`` are the names of those that are still members of etcd. ``dead`` means that all of them are permanently
+    ``voting`` are the hosts that are still members of etcd. ``dead`` means that all hosts are permanently
     lost. ``absent`` are requested names that are already removed everywhere. ``network`` means that the CNI keeps
     objects for removed nodes; ``api`` that the API answered.
     """
@@ -67,7 +67,7 @@ def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[
         *pod_start_steps(names, removal.pods),
         *together(voting, "etcd_steady", "etcd_snapshot"),
         *together(former, "member_removed"),
-        # While these masters still serve: the only one that stays could not be disabled for its restart afterwards.
+        # While these masters still serve: later, a single remaining master could not be disabled for its restart.
         *together(names, *only_if(own_etcd, "etcd_lists_rolled")),
         *together(endpoints, "endpoint_moved"),
         *together(names, "vip_moved", "balancers_without"),
@@ -155,8 +155,8 @@ def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[str]:
         now = removal.voting_members - number
         if quorum.tolerance(now) == 0:
             risks.append(
-                f"once {name} is removed there are {now} voting members and quorum is {quorum.quorum(now)}: "
-                "the cluster tolerates no failure"
+                f"once {name} is removed there {'is 1 voting member' if now == 1 else f'are {now} voting members'} "
+                f"and quorum is {quorum.quorum(now)}: the cluster tolerates no failure"
             )
     return risks
 

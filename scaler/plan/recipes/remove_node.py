@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 class RequestedHosts(NamedTuple):
     """The hosts to remove, which of them are permanently lost, and requested names that are already removed.
 
-    ``off`` are the permanently lost ones that are confirmed to be powered off.
+    ``off`` are the permanently lost hosts that are confirmed to be powered off.
     """
 
     hosts: tuple[Host, ...]
@@ -49,7 +49,7 @@ def plan(  # noqa: PLR0913 - all but two are named
     """Return the plan that removes the hosts; empty if all of them are removed already.
 
     With ``network`` the CNI keeps objects for removed nodes, which it does not delete itself. ``entries`` are
-    the lines that other hosts may have about them.
+    the lines that other hosts may have about the removed nodes.
     """
     names = [host.name for host in requested.hosts]
     batches = [tuple(names[at : at + max_unavailable]) for at in range(0, len(names), max_unavailable)]
@@ -81,13 +81,13 @@ def plan(  # noqa: PLR0913 - all but two are named
 
 
 def reset_steps(entries: NodeEntries | None, *, network: bool) -> tuple[str, ...]:
-    """Return the reset of a host, and what follows: another node may get its addresses only once nothing runs there."""
+    """Return the reset of a host, then the steps that free its addresses: no pod may still use them by then."""
     return ("hosts_wiped", *(["entries_removed"] if entries else []), *(["network_left"] if network else []))
 
 
 def pod_start_steps(
     names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()
 ) -> tuple[StepSpec, ...]:
-    """Return the step that checks whether new pods start, for those of ``names`` whose pods move to other nodes."""
+    """Return the step that checks whether new pods start, for each node whose pods move to other nodes."""
     moving = {pod.node for pod in pods if pod.starts_elsewhere} - set(dead)
     return together([name for name in names if name in moving], "pods_start")

@@ -1,4 +1,4 @@
-"""Renew certificates: this machine, what has expired on the control plane, the rest of it host by host, workers."""
+"""Renew certificates, in this order: this machine, expired control-plane hosts, the other control plane, workers."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""Repair what names the members of the control plane: load balancer backends and ``--etcd-servers``.
+"""Repair the lists of control-plane members: load balancer backends and ``--etcd-servers``.
 
 update load balancer backends → restart the API servers with another --etcd-servers → verify control-plane membership
 
-The load balancers come first, since an API server is restarted only while they send to others. If an API server is not
-ready with its list, that is repaired first, since a load balancer counts as updated only when all backends are up.
+The load balancers come first, since an API server is restarted only while other backends serve. If a wrong list keeps
+an API server from being ready, the restart comes first: a load balancer counts as updated only with all backends up.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _SHOWN = 10
 
 
 def difference(row: MembershipRow, cluster: Cluster) -> str:
-    """Return how the hosts of ``row`` differ from those of the inventory; empty if they do not."""
+    """Return how the hosts of ``row`` differ from the inventory; empty if they do not."""
     wanted = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
     differences = {"adds": wanted - set(row.hosts), "removes": set(row.hosts) - wanted}
     return " and ".join(f"{verb} {', '.join(sorted(names))}" for verb, names in differences.items() if names)
@@ -39,7 +39,7 @@ def command(after: Plan, cluster: Cluster) -> str:
 
 
 def balancer_advice(after: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, str]:
-    """Return what each load balancer needs that is ``down``, unless its host leaves."""
+    """Return the advice for each load balancer that is ``down``, unless its host leaves."""
     advice, shared = {}, {host.name for host in cluster.loadbalancers}
     for name in sorted(down.keys() - {host.name for host in after.leaving}):
         vip = ", and may take the VIP when it returns" if name in shared and cluster.settings.vip else ""
@@ -65,7 +65,7 @@ def plan(
     all_ready: bool,
     later: Sequence[str],
 ) -> Plan:
-    """Return the plan that repairs the ``wrong`` rows, for ``hosts`` that are members already; empty if none is."""
+    """Return the plan that repairs the ``wrong`` rows, for ``hosts`` that are members already; empty if no row is."""
     names = tuple(host.name for host in hosts)
     steps = [step for kind, step in KINDS.items() if any(row.kind is kind for row in wrong)]
     steps = [*(steps if all_ready else reversed(steps)), "sets_equal"] if steps else []

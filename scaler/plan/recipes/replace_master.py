@@ -1,7 +1,7 @@
 """Replace a master by another in one plan, made of the plans that remove and add a master.
 
-A permanently lost master is removed first, since no member is added while a voting member is down. A running one is
-removed after the new one serves, so that there are never fewer masters than before.
+A permanently lost master is removed first, since no member is added while a voting member is down. A running master is
+removed after the new master serves, so that there are never fewer masters than before.
 """
 
 from __future__ import annotations

@@ -46,8 +46,10 @@ def sources(pattern: str = "") -> Iterator[tuple[str, str]]:
 def test_the_catalog_has_each_step_that_is_implemented() -> None:
     names = (name.removesuffix(".py").replace("/", ".") for name, _ in sources("(cloud/)?steps/(?!.*__init__)"))
     values = [value for name in names for value in vars(importlib.import_module(f"scaler.{name}")).values()]
-    implemented = {value for value in values if hasattr(type(value), "apply") and hasattr(value, "title")}
-    assert implemented == {steps.find(name) for name in STEPS}
+    implemented = {
+        id(value): value.title for value in values if hasattr(type(value), "apply") and hasattr(value, "title")
+    }
+    assert implemented == {id(step): step.title for step in map(steps.find, STEPS)}
 
 
 def test_each_step_belongs_to_a_change() -> None:
