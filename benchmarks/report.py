@@ -141,7 +141,7 @@ def _masters(results: Results) -> Report:
             for title, figure, show in cells
         ]
 
-    labels = {RELEASE: f"release {RELEASE}", CURRENT: "scaler"}
+    labels = {RELEASE: "baseline", CURRENT: "scaler"}
     charted = {
         "From one master to three": ("add-master", ""),
         "Time with two voting members of etcd": ("add-master", "two_members"),
@@ -149,7 +149,7 @@ def _masters(results: Results) -> Report:
     }
     return Report(
         [
-            ["", RELEASE, CURRENT, "ratio"],
+            ["", "baseline", CURRENT, "ratio"],
             times("**`add-master m2 m3`**", "add-master"),
             times("time with two voting members", "add-master", "two_members"),
             *writes("add-master"),
