@@ -25,7 +25,7 @@ ifneq ($(and $(filter long,$(MAKECMDGOALS)),$(filter-out $(PARTS),$(PART))),)
 $(error make long has no part $(filter-out $(PARTS),$(PART)); its parts: $(PARTS))
 endif
 
-.PHONY: demo test check types roles bench long versions soak newest controllers lock format clean packages
+.PHONY: demo test check types roles bench long versions soak newest controllers lock format reference clean packages
 .DELETE_ON_ERROR:
 
 help:
@@ -80,6 +80,10 @@ bench: $(BIN)/.installed packages
 format: $(BIN)/.installed
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
+
+## make reference  write the generated blocks of docs/reference from the commands and the catalogs
+reference: $(BIN)/.installed
+	$(BIN)/python -m scripts.reference
 
 ## make newest  tests without lab hosts, on the newest releases that pyproject.toml allows
 # The second set of tests runs on releases that some SDKs of clouds hold back: users without those SDKs get them.

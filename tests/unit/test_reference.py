@@ -5,28 +5,25 @@ from __future__ import annotations
 import importlib
 import pkgutil
 import re
+import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-import typer
 
 import scaler
 from scaler import drivers, steps
-from scaler.cli.main import app
 from scaler.cloud import providers
 from scaler.discovery import find_modules
 from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
 from scaler.steps.context import NoUndo
 from scaler.verify import checks as verify_checks
+from scripts.reference.commands import COMMANDS
+from scripts.reference.pages import REFERENCE, outdated
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-
-REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
-DRAIN = {"--timeout", "--force", "--delete-emptydir-data", "--ignore-daemonsets", "--keep-cordon"}
-SHARED = {"--cluster", "--plan", "--yes", "--verbose", "--output", *DRAIN}
 
 
 def _sections(page: str) -> dict[str, str]:
@@ -34,17 +31,6 @@ def _sections(page: str) -> dict[str, str]:
     text = "\n".join(path.read_text(encoding="utf-8") for path in sorted(REFERENCE.glob(page)))
     parts = re.split(r"^#{1,4} (.+)$", text, flags=re.MULTILINE)
     return dict(zip(parts[1::2], parts[2::2], strict=True))
-
-
-def _commands(command: Any, path: str) -> Iterator[tuple[str, Any]]:
-    if not hasattr(command, "commands"):
-        yield path, command
-        return
-    for name, child in command.commands.items():
-        yield from _commands(child, f"{path} {name}")
-
-
-COMMANDS = dict(_commands(typer.main.get_command(app), "scaler"))
 
 
 PREFLIGHT = {check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks}
@@ -72,20 +58,39 @@ def _variables() -> set[str]:
     )
 
 
+def test_the_generated_blocks_match_the_code() -> None:
+    assert [path.name for path in outdated()] == [], "run: make reference"
+
+
+def _edited_copy(directory: Path, page: str, old: str, new: str) -> Path:
+    shutil.copytree(REFERENCE, directory, dirs_exist_ok=True)
+    (directory / page).write_text((REFERENCE / page).read_text("utf-8").replace(old, new), "utf-8")
+    return directory
+
+
+def test_an_edited_block_is_restored(tmp_path: Path) -> None:
+    copy = _edited_copy(tmp_path, "commands.md", "Default: 300.", "Default: 30.")
+    assert outdated(copy)[copy / "commands.md"] == (REFERENCE / "commands.md").read_text("utf-8")
+
+
+@pytest.mark.parametrize(
+    ("page", "old", "new", "fix"),
+    [
+        ("commands-workers.md", "<!-- scaler reboot end -->", "", "add <!-- scaler reboot begin"),
+        ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler restart", "delete .* scaler restart begin"),
+        ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler repair", "delete .* scaler repair begin"),
+    ],
+)
+def test_a_missing_or_surplus_block_is_named(tmp_path: Path, page: str, old: str, new: str, fix: str) -> None:
+    with pytest.raises(SystemExit, match=f"{fix}.*make reference"):
+        outdated(_edited_copy(tmp_path, page, old, new))
+
+
 @pytest.mark.parametrize("command", sorted(COMMANDS))
 def test_every_command_has_its_heading_and_exit_codes(command: str) -> None:
-    assert "\nExit codes: " in _sections("commands-*.md")[f"`{command}`"]
-
-
-@pytest.mark.parametrize("command", sorted(COMMANDS))
-def test_every_option_of_a_command_is_explained(command: str) -> None:
     section = _sections("commands-*.md")[f"`{command}`"]
-    options = {flag for p in COMMANDS[command].params for flag in p.opts if flag.startswith("--")} - {"--help"}
-    assert {flag for flag in options if f"`{flag}`" not in section} == set()
-
-
-def test_every_shared_option_is_explained_once() -> None:
-    assert {flag for flag in SHARED if f"`{flag}`" not in _sections("commands.md")["Commands"]} == set()
+    assert f"<!-- {command} begin -->" in section
+    assert "\nExit codes: " in section
 
 
 def test_no_command_is_explained_that_does_not_exist() -> None:
@@ -95,7 +100,7 @@ def test_no_command_is_explained_that_does_not_exist() -> None:
 
 def test_every_verb_of_the_lab_is_explained() -> None:
     verbs = re.findall(r"^\| `([a-z]+)(?:=SECONDS)?` \|", _sections("commands-*.md")["`scaler lab do`"], re.MULTILINE)
-    argument = next(p for p in COMMANDS["scaler lab do"].params if p.name == "verb")
+    argument: Any = next(p for p in COMMANDS["scaler lab do"].params if p.name == "verb")
     assert {verb for verb in verbs if verb not in argument.help} == set()
     assert len(verbs) == argument.help.count(",") + 1
 

@@ -1,0 +1,1 @@
+"""Generate the marked blocks of the pages in docs/reference: make reference."""

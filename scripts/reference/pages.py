@@ -1,0 +1,28 @@
+"""Put each generated block between its marks, <!-- NAME begin --> and <!-- NAME end -->."""
+
+import re
+from collections import Counter
+from pathlib import Path
+
+from scripts.reference import commands
+
+REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+# A block has no other mark inside, so a lost mark never makes written text part of a block.
+_BLOCK = re.compile(r"<!-- ([^\n>]+) begin -->(?:(?!<!--).)*<!-- \1 end -->", re.DOTALL)
+
+
+def outdated(directory: Path = REFERENCE) -> dict[Path, str]:
+    """Return the new text of each page that differs from the code; exits unless each block is marked exactly once."""
+    blocks = commands.blocks()
+    pages = {path: path.read_text(encoding="utf-8") for path in sorted(directory.rglob("*.md"))}
+    marked = Counter(name for text in pages.values() for name in _BLOCK.findall(text))
+    expected = Counter(blocks.keys())
+    fixes = [f"add <!-- {name} begin --><!-- {name} end -->" for name in expected - marked]
+    fixes += [f"delete the surplus block <!-- {name} begin -->" for name in marked - expected]
+    if fixes:
+        raise SystemExit(f"{directory}: {'; '.join(fixes)}; then run: make reference")
+
+    def fill(match: re.Match[str]) -> str:
+        return f"<!-- {match[1]} begin -->\n{blocks[match[1]].strip()}\n<!-- {match[1]} end -->"
+
+    return {path: new for path, old in pages.items() if (new := _BLOCK.sub(fill, old)) != old}
