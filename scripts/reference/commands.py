@@ -1,7 +1,6 @@
 """The blocks about commands: usage, arguments and options, in the words of --help."""
 
 import inspect
-import re
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -13,7 +12,7 @@ from typer.core import TyperArgument, TyperGroup, TyperOption
 from scaler.cli import options
 from scaler.cli.main import app
 from scaler.cli.usage import SECTIONS, _row
-from scripts.reference.markdown import code, table
+from scripts.reference.markdown import code, from_text, table
 
 # An option that is the same in so many top-level commands is explained only in commands.md.
 _SHARED_BY = 4
@@ -21,8 +20,6 @@ _SHARED_BY = 4
 _READERS = {"drain": inspect.signature(options.drain_of), "host": inspect.signature(options.host_by_address)}
 # Sections of scaler --help without a page of their own.
 _PAGES = {"Maintain": "commands-workers.md#scaler-reboot"}
-# Options, variables and paths in a help text.
-_LITERAL = re.compile(r"(?<!\S)(--[a-z-]+|\$\w+|[\w~.]*[/_][\w/.=-]*\w)")
 
 
 class Parameter(NamedTuple):
@@ -104,7 +101,7 @@ def _parameters(command: Command) -> Iterator[Parameter]:
 
 
 def _table(parameters: list[Parameter]) -> str:
-    rows = ((code([each.syntax]), _LITERAL.sub(r"`\1`", each.meaning)) for each in parameters)
+    rows = ((code([each.syntax]), from_text(each.meaning)) for each in parameters)
     return table(("parameter", "meaning"), rows)
 
 

@@ -1,6 +1,14 @@
 """Write Markdown."""
 
+import re
 from collections.abc import Iterable, Sequence
+
+_LITERAL = re.compile(r"(?<!\S)(--[a-z-]+|\$\w+|[\w~.]*[/_][\w/.=-]*\w)")
+
+
+def from_text(text: str) -> str:
+    """Return a text for the terminal with its options, variables and paths as code spans."""
+    return _LITERAL.sub(r"`\1`", text)
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from pathlib import Path
 
-from scripts.reference import commands
+from scripts.reference import catalogs, commands
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
 # A block has no other mark inside, so a lost mark never makes written text part of a block.
@@ -13,7 +13,7 @@ _BLOCK = re.compile(r"<!-- ([^\n>]+) begin -->(?:(?!<!--).)*<!-- \1 end -->", re
 
 def outdated(directory: Path = REFERENCE) -> dict[Path, str]:
     """Return the new text of each page that differs from the code; exits unless each block is marked exactly once."""
-    blocks = commands.blocks()
+    blocks = commands.blocks() | catalogs.blocks()
     pages = {path: path.read_text(encoding="utf-8") for path in sorted(directory.rglob("*.md"))}
     marked = Counter(name for text in pages.values() for name in _BLOCK.findall(text))
     expected = Counter(blocks.keys())

@@ -17,6 +17,8 @@ from scaler.cloud import providers
 from scaler.discovery import find_modules
 from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
+from scaler.plan.catalog.changes import HOST_CHANGES
+from scaler.plan.catalog.steps import STEPS
 from scaler.steps.context import NoUndo
 from scaler.verify import checks as verify_checks
 from scripts.reference.commands import COMMANDS
@@ -76,6 +78,7 @@ def test_an_edited_block_is_restored(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("page", "old", "new", "fix"),
     [
+        ("steps.md", "<!-- pki_made begin -->", "", "add <!-- pki_made begin"),
         ("commands-workers.md", "<!-- scaler reboot end -->", "", "add <!-- scaler reboot begin"),
         ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler restart", "delete .* scaler restart begin"),
         ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler repair", "delete .* scaler repair begin"),
@@ -107,14 +110,20 @@ def test_every_verb_of_the_lab_is_explained() -> None:
 
 def test_every_step_has_its_heading_and_undo() -> None:
     sections = _sections("steps.md")
-    assert {heading.strip("`") for heading in sections if heading != "Steps"} == set(steps.MODULES)
-    assert {heading for heading, text in sections.items() if heading != "Steps" and "\nUndo: " not in text} == set()
+    assert {heading.strip("`") for heading in sections if heading.startswith("`")} == set(STEPS)
+    assert [name for name in STEPS if f"<!-- {name} begin -->" not in sections[f"`{name}`"]] == []
+    assert [name for name in STEPS if "\nUndo: " not in sections[f"`{name}`"]] == []
+
+
+def test_a_new_change_outdates_the_page(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(HOST_CHANGES, "fence", HOST_CHANGES["repair"]._replace(steps={"hosts_fenced"}))
+    assert "* `fence`, as needed: `hosts_fenced`\n" in outdated()[REFERENCE / "steps.md"]
 
 
 def test_a_step_that_can_be_rolled_back_says_so() -> None:
     sections = _sections("steps.md")
-    nothing = {name for name in set(steps.MODULES) if "\nUndo: none." in sections[f"`{name}`"]}
-    assert nothing == {name for name in set(steps.MODULES) if isinstance(steps.find(name), NoUndo)}
+    nothing = {name for name in STEPS if "\nUndo: none." in sections[f"`{name}`"]}
+    assert nothing == {name for name in STEPS if isinstance(steps.find(name), NoUndo)}
 
 
 @pytest.mark.parametrize("name", sorted(PREFLIGHT))

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 import scaler
-from scaler import steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -84,9 +83,3 @@ def test_no_coined_word_is_in_the_name_of_a_test() -> None:
     files = [path for path in (ROOT / "tests").rglob("test_*.py") if "released" not in path.parts]
     names = [(path, name) for path in files for name in re.findall(r"def (test_\w+)", path.read_text("utf-8"))]
     assert [f"{path.relative_to(ROOT)}::{name}" for path, name in names if COINED.search(name.replace("_", " "))] == []
-
-
-@pytest.mark.parametrize("name", steps.MODULES)
-def test_the_manual_has_the_title_that_a_step_prints(name: str) -> None:
-    section = (ROOT / "docs/reference/steps.md").read_text("utf-8").partition(f"## `{name}`")[2]
-    assert section.split("**")[1].replace("`", "") == f"{steps.find(name).title}."

@@ -1,0 +1,135 @@
+"""Call the recipes on a small cluster. Nothing is contacted."""
+
+from datetime import UTC, datetime
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, cast
+
+from scaler.cloud import recipes as pools
+from scaler.cloud.replace import recipe as replace
+from scaler.cloud.replace.rounds import Round
+from scaler.model.certificates import DueCertificate, Renewal
+from scaler.model.inventory import Cluster, Host
+from scaler.model.pools import Autoscaling, Pool, PoolSpec
+from scaler.plan.drain.forecast import Forecast
+from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
+from scaler.plan.pods import Fate, Leaving
+from scaler.plan.pool_plan import NodeMachine, NodesToVerify, PoolPlan, PoolUnit, Replacement
+from scaler.plan.recipes import (
+    add_etcd,
+    add_master,
+    add_node,
+    init,
+    prefetch,
+    reboot,
+    remove_etcd,
+    remove_master,
+    remove_node,
+    renew_certificates,
+    replace_master,
+    replace_node,
+)
+from tests.unit.examples import cluster, host, node, state
+
+if TYPE_CHECKING:
+    from scaler.cloud.session import CloudSession
+
+_PODS = tuple(
+    Leaving(node=name, namespace="shop", name="web", uid=name, fate=Fate.moves) for name in ("w1", "w2", "m2", "m3")
+)
+_POOL = Pool(
+    id="web", name="web", target=2, actual=2, state="ready", min=1, max=3, autoscaled=True, label="pool", value="web"
+)
+_NEW_POOL = PoolSpec(name="new", size=2)
+
+
+def host_plans() -> dict[str, Plan]:
+    """Return plans for a self-managed cluster, by their command lines."""
+    small, large = cluster(), cluster(masters=_hosts("m1 m2 m3"), etcd=_hosts("m1 m2 m3"))
+    external = cluster(etcd=_hosts("e1 e2 e3"))
+    lost, new = _remove_masters(large, "m2", dead=True), _add_masters(large, "m4")
+    due = DueCertificate(host="m1", what="", kind="leaf", fingerprint="", ends=datetime.fromtimestamp(0, UTC))
+    return {
+        "init": init.plan(small),
+        "add-node w2 w3": add_node.plan(small, state(), _hosts("w2 w3")),
+        "remove-node w1 w2": _remove_nodes("w1 w2"),
+        "replace-node w1 w2": replace_node.plan(add_node.plan(small, state(), _hosts("w2")), _remove_nodes("w1")),
+        "prefetch w2 w3": prefetch.plan(small, _hosts("w2 w3"), present=()),
+        "add-master m2 m3": _add_masters(small, "m2 m3"),
+        "remove-master m2 m3": _remove_masters(large, "m2 m3"),
+        "remove-master m2 --dead": lost,
+        "replace-master m2 m4": replace_master.plan(large, _remove_masters(large, "m2"), new),
+        "replace-master m2 m4 --dead": replace_master.plan(large, lost, new),
+        "add-etcd e4 e5": add_etcd.plan(external, _hosts("e4 e5"), voters=("e1", "e2", "e3"), allow_even=False),
+        "remove-etcd e2 e3": remove_etcd.plan(external, _removal("e2 e3"), allow_even=False),
+        "reboot w1 m2 --run COMMAND": _reboot(large, "w1 m2"),
+        "certs renew m1 m2 w1 w2 w3": renew_certificates.plan(
+            large, _hosts("m1 m2 w1 w2 w3"), Renewal(due=(due,)), here=True
+        ),
+    }
+
+
+def pool_plans() -> dict[str, PoolPlan]:
+    """Return plans for a managed cluster, by their command lines."""
+    identities = {name: RecordedIdentity(uid=name) for name in ("w1", "w2")}
+    removal = pools.MachineRemoval(_machines("w1 w2"), {"web": _POOL}, identities, _PODS)
+    return {
+        "scale --pool web --to +1 --verify": pools.grow("prod", _POOL, 3, verify=NodesToVerify(which="new")),
+        "remove-node w1 w2": pools.shrink("prod", removal, Drain(), max_unavailable=1),
+        "replace-node w1 --verify": _replace_machines("w1", None),
+        "pool replace web new --verify": _replace_machines("w1 w2", _NEW_POOL),
+        "pool create new --verify": pools.create("prod", _POOL, _NEW_POOL, there=None, verify=True),
+        "pool delete web": pools.delete("prod", _POOL, identities=identities, pods=_PODS, drain=Drain()),
+        "pool autoscale web": pools.autoscale("prod", _POOL, Autoscaling(on=True, min=1, max=5)),
+        "add-master m4 m5": pools.add_masters("prod", ("m1", "m2", "m3"), ("m4", "m5")),
+    }
+
+
+def _hosts(names: str) -> tuple[Host, ...]:
+    return tuple(host(name, 20 * "mwe".index(name[0]) + 10 + int(name[1])) for name in names.split())
+
+
+def _remove_nodes(names: str) -> Plan:
+    hosts = remove_node.RequestedHosts(_hosts(names))
+    return remove_node.plan(cluster(), hosts, identities={}, pods=_PODS, drain=Drain(), max_unavailable=1)
+
+
+def _add_masters(before: Cluster, names: str) -> Plan:
+    states = dict.fromkeys(names.split(), add_master.MasterState.NEW)
+    return add_master.plan(
+        before, state(), _hosts(names), states, voters=[h.name for h in before.etcd], allow_even=True
+    )
+
+
+def _removal(names: str, *, dead: bool = False) -> remove_master.Removal:
+    return remove_master.Removal(_hosts(names), frozenset(names.split()), voting_members=3, dead=dead, pods=_PODS)
+
+
+def _remove_masters(before: Cluster, names: str, *, dead: bool = False) -> Plan:
+    return remove_master.plan(before, _removal(names, dead=dead), drain=Drain(), allow_even=True)
+
+
+def _reboot(before: Cluster, names: str) -> Plan:
+    states = reboot.RebootStates(nodes=names.split(), ready=names.split(), rebooted=())
+    batches = reboot.batches(before, names.split(), begun=(), size=1)
+    steps = tuple(spec for batch in batches for spec in reboot.steps(before, batch, states, Reboots(command="true")))
+    return Plan(change="reboot", cluster=before.name, hosts=_hosts(names), steps=steps)
+
+
+def _machines(names: str) -> dict[str, NodeMachine]:
+    return {name: NodeMachine(pool=_POOL.id, instance=name) for name in names.split()}
+
+
+def _replace_machines(names: str, new: PoolSpec | None) -> PoolPlan:
+    old, limits = replace.unit_of(_POOL), Autoscaling(on=True, min=1, max=3)
+    replacement = Replacement(pool=old, size=2, limits=limits, machines=("w1", "w2"), new=new)
+    work = replace.Work(
+        grows=PoolUnit(name=new.name, what="pool") if new else old,
+        pools=[_POOL],
+        deleted=_POOL if new else None,
+        rounds=[Round(size, (name,)) for size, name in enumerate(names.split(), 1 if new else 3)],
+        machines=_machines(names),
+        nodes=[node(each.name, each.address) for each in _hosts(names)],
+        drained=Forecast(pods=_PODS),
+    )
+    session = cast("CloudSession", SimpleNamespace(name="prod", cloud=SimpleNamespace(offers={"autoscaler"})))
+    return replace.plan(session, replace.ReplaceRequest(replacement, replace.ReplaceOptions(verify=True)), work)
