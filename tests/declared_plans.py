@@ -21,7 +21,7 @@ def undeclared_parts(plan: AnyPlan) -> set[str]:
     """Return the steps and fields of ``plan`` that its entry in the catalog of changes lacks."""
     if plan.kind is UNKNOWN:
         return {f"the change {plan.change}"}
-    keys = {*SHARED_KEYS["plan"].split(), *LOCAL_KEYS["plan"].split(), *plan.kind.fields}
+    keys = {*SHARED_KEYS["plan"], *LOCAL_KEYS["plan"], *plan.kind.fields}
     fields = {key for key, value in plan.to_json().items() if value and key not in keys}
     steps = {spec.step for spec in plan.steps for name in spec.hosts if spec.step not in plan.declared_steps(name)}
     return {f"{name} of {plan.change}" for name in fields | steps}
@@ -30,7 +30,7 @@ def undeclared_parts(plan: AnyPlan) -> set[str]:
 class Undeclared(set[str]):
     def on_event(self, event: Event) -> None:
         if event.kind == "step-fact":
-            self.update(f"the fact {key}" for key in event.data.keys() - SHARED_KEYS["fact"].split())
+            self.update(f"the fact {key}" for key in event.data.keys() - SHARED_KEYS["fact"])
 
 
 @pytest.fixture(autouse=True)

@@ -59,4 +59,4 @@ def _rights() -> str:
 
 
 def _declared_steps(change: ChangeEntry) -> list[str]:
-    return [name for name in STEPS if name in {*change.join_steps, *change.leave_steps, *change.steps}]
+    return [name for name in STEPS if name in change.all_steps]

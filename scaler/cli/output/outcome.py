@@ -88,10 +88,10 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
 
 def _show_membership(table: MembershipTable) -> None:
     """Print control-plane membership; in a healthy cluster, all rows of the same kind are equal."""
-    grid = RichTable("set", *table.hosts, box=SIMPLE, pad_edge=False)
+    grid = RichTable("membership", *table.hosts, box=SIMPLE, pad_edge=False)
     for row in table.rows:
         grid.add_row(row.title, *("✓" if host in row.hosts else "" for host in table.hosts))
-    grid.add_row("learners of etcd", str(table.learners))
+    grid.add_row("etcd learners", str(table.learners))
     out().print(grid)
 
 

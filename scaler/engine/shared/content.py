@@ -67,7 +67,7 @@ def _declared(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  #
         return {name: _declared(item, f"{path}.*") for name, item in value.items()}
     if not isinstance(value, dict) or path not in SHARED_KEYS:
         return value
-    shared, local = {*SHARED_KEYS[path].split(), *more_keys}, LOCAL_KEYS.get(path, "").split()
+    shared, local = {*SHARED_KEYS[path], *more_keys}, LOCAL_KEYS.get(path, ())
     return {
         key: _declared(item, f"{path}.{key}") if key in shared or not item else NOT_SHARED
         for key, item in value.items()

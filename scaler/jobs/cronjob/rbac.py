@@ -69,7 +69,7 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
     yield from _change()
     yield from _own_nodes(cluster) if isinstance(cluster, Cluster) else [Grant("get", "configmaps", namespace=_SYSTEM)]
     changes = (HOST_CHANGES if isinstance(cluster, Cluster) else POOL_CHANGES).values()
-    steps = {s for c in changes if action.do in c.job_actions for s in (*c.join_steps, *c.leave_steps, *c.steps)}
+    steps = {step for change in changes if action.do in change.job_actions for step in change.all_steps}
     yield from (grant for step in steps for right in STEPS[step].rights for grant in GRANTS[right](cluster))
 
 

@@ -43,6 +43,11 @@ class ChangeEntry(NamedTuple):
     # For maintenance: what a host needs if the run is given up. A second text is for hosts of the control plane.
     abandon_advice: tuple[str, ...] = ()
 
+    @property
+    def all_steps(self) -> set[str]:
+        """Return the steps that the change may have on any host."""
+        return {*self.join_steps, *self.leave_steps, *self.steps}
+
     def words_for(self, step: str) -> str:
         """Return the words that name ``step`` in the plan of this change; empty if the short plan leaves it out."""
         return self.words.get(step, STEPS[step].words)

@@ -53,7 +53,7 @@ def test_the_catalog_has_each_step_that_is_implemented() -> None:
 
 
 def test_each_step_belongs_to_a_change() -> None:
-    assert {step for each in CHANGES for step in (*each.join_steps, *each.leave_steps, *each.steps)} == set(STEPS)
+    assert {step for each in CHANGES for step in each.all_steps} == set(STEPS)
 
 
 def test_the_catalog_has_each_change_that_a_recipe_names() -> None:
@@ -66,7 +66,7 @@ def test_each_change_is_complete() -> None:
         assert change.replan is None or callable(resolve_name(f"scaler.{change.replan}"))
         assert bool(change.group) is bool(change.join_steps or change.leave_steps)
         assert bool(change.abandon_advice) is (change.effect == "maintenance")
-        assert set(change.words) <= {*change.join_steps, *change.leave_steps, *change.steps}
+        assert set(change.words) <= change.all_steps
 
 
 def test_each_action_that_makes_a_run_has_a_change() -> None:
@@ -108,7 +108,7 @@ def stored_keys(annotation: Any, path: str) -> Iterator[str]:
             key = field.serialization_alias or name
             if not field.exclude:
                 yield f"{path}.{key}"
-                if key not in LOCAL_KEYS.get(path, "").split():
+                if key not in LOCAL_KEYS.get(path, ()):
                     yield from stored_keys(field.annotation, f"{path}.{key}")
     for inner in get_args(annotation):
         yield from stored_keys(inner, f"{path}.*" if get_origin(annotation) is dict else path)
@@ -116,7 +116,7 @@ def stored_keys(annotation: Any, path: str) -> Iterator[str]:
 
 def test_each_key_of_a_plan_is_either_shared_or_local() -> None:
     shared, local = (
-        {f"{path}.{key}" for path, keys in table.items() if path.startswith("plan") for key in keys.split()}
+        {f"{path}.{key}" for path, keys in table.items() if path.startswith("plan") for key in keys}
         for table in (SHARED_KEYS, LOCAL_KEYS)
     )
     shared |= {f"plan.{key}" for change in CHANGES for key in change.fields}

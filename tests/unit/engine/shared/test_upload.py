@@ -226,7 +226,8 @@ def test_init_uploads_once_the_api_answers(machines: Controllers, monkeypatch: p
             if event.kind == "step-intent":
                 seen[event.step] = bool(machines.kube.requests)
 
-    run = live.run(context.plan(live.cluster.masters, *steps, change="init", without_api=True), [Observer()]).run
+    plan = context.plan(live.cluster.masters, *steps, change="init", adds_to="masters", without_api=True)
+    run = live.run(plan, [Observer()]).run
     assert seen == {step: step == "cluster_objects" for step in steps}
     machines.use("second")
     assert [(each["run"], each["change"], each["status"]) for each in machines.runs()] == [(run, "init", "done")]
