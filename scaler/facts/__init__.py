@@ -1,1 +1,1 @@
-"""Check hosts: preflight for new hosts, and what already runs on a host."""
+"""Read facts about hosts: their components, certificates, credentials and network settings."""

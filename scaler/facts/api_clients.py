@@ -1,4 +1,4 @@
-"""Read the connections and kubeconfigs of a host that lead to API servers, with one command that changes nothing."""
+"""Read a host's kubeconfigs and its connections to API servers, with one read-only command."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ PLACES = (*OF_NODES, "/var/lib/kubelet/*config", "~/.kube", "~/*kubeconfig*", "~
 
 
 def inspect(ssh: Ssh, host: Host, servers: Iterable[str], port: int = API_SERVER_PORT) -> HostClients:
-    """Return the kubeconfigs on ``host``, its connections to ``port`` of ``servers``, and those to its API server."""
+    """Return the kubeconfigs and the API connections of ``host``.
+
+    Outgoing connections count if they go to ``port`` of ``servers``, incoming ones if they reach the host's API server.
+    """
     request = {"servers": sorted(servers), "port": port, "places": PLACES}
     failed = "its connections and kubeconfigs could not be read"
     return host_script.read(ssh, host, "api_clients.read", request, HostClients, failed=failed, timeout=SECONDS)

@@ -1,4 +1,4 @@
-"""Read which boot a host is in, and what a reboot would mean for it."""
+"""Read a host's boot ID, whether the host needs a reboot, and the units and swap that a reboot would affect."""
 
 from __future__ import annotations
 
@@ -16,10 +16,12 @@ BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 class CurrentBoot(Value):
-    """A host's boot. ``required`` is None if its system cannot say whether it needs a reboot, or was not queried.
+    """The state of a host since its last boot.
 
-    ``disabled`` are the units that run and do not start at boot, ``static`` such units without an [Install] section.
-    ``swaps`` is what would switch swap on that is off now.
+    ``required``: the operating system asks for a reboot; None if it cannot report that, or was not queried.
+    ``disabled`` and ``static``: running units that would not start at boot, because they are disabled or have no
+    [Install] section. ``swaps``: the fstab entries, units and files that would turn swap on at boot; empty if swap is
+    on already.
     """
 
     boot_id: str

@@ -1,4 +1,4 @@
-"""Read the certificates of a host or of this machine: those in files, and those that processes serve."""
+"""Read the certificates that a host, or this machine, has in files or serves on TLS ports."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host, Settings
 
-# No unit names these, but installers leave them for administrators.
+# Files that installers leave for administrators. No unit refers to them.
 _OF_ADMINISTRATORS = (
     "/root/.kube/config",
     "/root/admin.kubeconfig",
@@ -37,7 +37,8 @@ _OF_ADMINISTRATORS = (
     "/etc/kubeasz/clusters/*/kubectl.kubeconfig",
     "/etc/kubeasz/clusters/*/ssl/ca.pem",
 )
-# A file that is so much newer than a process was replaced after its start, even if a clock was corrected.
+# A file counts as replaced after a process started only if it is newer by this margin, which allows for clock
+# corrections.
 _LATER_SECONDS = 2.0
 
 
@@ -56,8 +57,9 @@ class _Served(Value):
 
 
 class HostService(Value):
-    """A component; one in a static pod has no ``unit``, and one that does not run has not ``started``.
+    """A component on a host.
 
+    ``unit`` is empty for a static pod. ``started`` is the Unix time of the process's start, or 0 if no process runs.
     ``runtimes`` are the units of container runtimes that systemd restarts with the component.
     """
 
@@ -68,17 +70,18 @@ class HostService(Value):
 
 
 class FoundCertificate(NamedTuple):
-    """A certificate as it is listed, and as it was parsed."""
+    """A certificate in two forms: its entry in reports and plans, and the parsed X.509 object."""
 
     entry: ClusterCertificate
     parsed: x509.Certificate
 
 
 class HostCertificates(Value):
-    """The services of a host, and the files with certificates by their real paths.
+    """The services of a host, and its certificate files by real path.
 
-    With ``unfinished``, a renewal has begun there and not ended; ``renewed`` are the fingerprints that it has changed.
-    ``signing_keys`` are the files with which the controller manager signs, ``of_network`` those of the CNI plugin.
+    ``unfinished``: the host has the record of an unfinished renewal. ``renewed``: the fingerprints of that renewal's
+    old and new certificates. ``signing_keys``: the paths of the controller manager's signing keys. ``of_network``: the
+    files outside /etc/cni/net.d that the CNI configuration refers to.
     """
 
     host: str = ""
@@ -98,7 +101,7 @@ class HostCertificates(Value):
 
     @property
     def stale(self) -> set[str]:
-        """Return the services that need a restart to use what their files have."""
+        """Return the services that need a restart to load their current certificate files."""
         return {name for each in self.certificates for name in each.entry.stale}
 
     def _in_file(self, file: _File) -> Iterator[FoundCertificate]:
@@ -109,18 +112,22 @@ class HostCertificates(Value):
                 yield FoundCertificate(entry.model_copy(update={"stale": stale}), parsed)
 
     def _is_stale(self, name: str, file: _File, entry: ClusterCertificate) -> bool:
-        """Return whether a service has started before ``file`` got its certificate, and does not read it again."""
+        """Return whether the service ``name`` still uses a certificate that has since been replaced in ``file``."""
         started, leaf = self.services[name].started, entry.kind == "leaf"
         if not 0 < started < file.modified <= self.time or not needs_restart(name, entry.kind):
             return False
-        # The kubelet replaces these itself, and writes its kubeconfig with the CA.
+        # The kubelet rotates these certificate files itself. It also rewrites its kubeconfig, which contains the CA.
         managed = PurePosixPath(file.path).name.startswith(("kubelet-client-", "kubelet-server-"))
         shown = {script.fingerprint(each.certificate) for each in self.services[name].served}
         by_hand = leaf and not managed and entry.fingerprint not in shown and file.modified > started + _LATER_SECONDS
         return by_hand or entry.fingerprint in self.renewed
 
     def _served(self, stored: list[FoundCertificate]) -> Iterator[FoundCertificate]:
-        """Yield the served certificates; not one that a kubelet has signed itself, which no client verifies."""
+        """Yield the certificates that services present on their TLS ports.
+
+        A certificate whose subject is in none of the service's files is skipped, such as a kubelet's self-signed
+        certificate, which no client verifies. The exception is the API server's in-memory loopback certificate.
+        """
         for name, service in self.services.items():
             own = [each.parsed for each in stored if name in each.entry.used_by]
             for served in service.served:
@@ -142,13 +149,14 @@ class _Keys(Value):
 def needs_restart(service: str, kind: str) -> bool:
     """Return whether a service uses a new certificate of this kind only after a restart.
 
-    Kubernetes' components read some again, but that depends on the version, and open connections keep the old one.
+    Kubernetes components reload some certificates, but that depends on the version, and open connections keep the old
+    certificate.
     """
     return service != "pod-routes" and (service, kind) != ("etcd", "leaf")
 
 
 def fingerprint(certificate: x509.Certificate) -> str:
-    """Return what identifies a certificate in plans and on hosts."""
+    """Return the shortened SHA-256 fingerprint that identifies a certificate in plans and on hosts."""
     return certificate.fingerprint(hashes.SHA256()).hex()[:32]
 
 
@@ -157,7 +165,7 @@ def _entry(host: str, what: str, parsed: x509.Certificate, used_by: tuple[str, .
         host=host,
         what=what,
         source="file",
-        # Version 1 cannot say that it is a CA's; a root has signed itself.
+        # An X.509 v1 certificate has no extension that marks a CA, so it counts as a CA only if it is self-issued.
         kind="ca" if is_ca(parsed) and (parsed.extensions or parsed.subject == parsed.issuer) else "leaf",
         subject=parsed.subject.rfc4514_string(),
         issuer=parsed.issuer.rfc4514_string(),
@@ -183,7 +191,7 @@ def inspect_here(settings: Settings, records: Path) -> HostCertificates:
     model = settings.worker_model
     paths = [settings.admin_kubeconfig, *settings.pki_dir.glob("*.crt"), *settings.pki_dir.glob("*.pem")]
     found = script.read_files({}, [glob.escape(str(path)) for path in sorted(paths)], str(records))
-    # The paths in a model's files are those of a worker.
+    # Paths inside the model's files refer to a worker, not to this machine, so they are not followed.
     found["files"] |= script.find_files({"": sorted(map(str, (model / "files").rglob("*")))}, 0) if model else {}
     return HostCertificates.model_validate({**found, "host": HERE})
 

@@ -1,4 +1,4 @@
-"""Find the credentials on a host: its node's own, which are deleted with the node, and others, left to the operator."""
+"""Find the credentials on a host, and separate the node's own, which are deleted with it, from all others."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ OF_NODES = (
     "/etc/cni/net.d",
     "/root/.kube",
 )
-# Home directories may be shared with other machines, and an installer may have the only copy of the files that a
-# cluster was created with.
+# These directories are searched too, but a credential is not deleted just for being there: home directories may be
+# shared with other machines, and an installer may have the only copy of the cluster's original files.
 OF_OTHERS = ("/home/*/.kube", "/etc/kubeasz", "/opt/k8s", "/etc/etcd", "/opt/etcd", "/etc/ssl/etcd", "/etc/calico")
 _SECRETS = ("client-key-data", "client-key", "token", "tokenFile", "password", "exec", "auth-provider")
 _PRIVATE = "PRIVATE KEY-----"
@@ -67,13 +67,13 @@ class HostCredentials(NamedTuple):
 
 
 class ClusterIdentity(NamedTuple):
-    """What identifies a cluster in a kubeconfig: its CA (PEM), or its server (URL) if the kubeconfig has no CA."""
+    """The CA (PEM) and the server URL by which a cluster is recognized in kubeconfigs."""
 
     ca: str
     server: str
 
     def signs(self, clusters: Iterable[tuple[str, str]]) -> list[bool]:
-        """Return for each of ``clusters`` whether it is this one."""
+        """Return for each (CA, server) pair whether it is this cluster; the server decides only without a CA."""
         return [bundles.same_cluster(ca, self.ca) if ca else server == self.server for ca, server in clusters]
 
 
@@ -85,9 +85,9 @@ class _Kubeconfig(NamedTuple):
 
 
 def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> HostCredentials:
-    """Return the credentials on ``host``, a node of the cluster that ``identity`` identifies.
+    """Return the credentials on ``host``, a node of the cluster with ``identity``.
 
-    ``spared`` is the kubeconfig that scaler itself uses, if it runs on this host.
+    ``spared`` is the path of scaler's own kubeconfig, if scaler runs on this host.
     """
     found = _read(ssh, host, parts, *OF_OTHERS)
     return judge(found.files, parts, identity, spared=spared, of_network=found.of_network)
@@ -119,13 +119,13 @@ def judge(
 ) -> HostCredentials:
     """Find the credentials among ``files``, and separate the node's own from the others.
 
-    The node's own are the kubeconfigs that its kubelet and kube-proxy use, the keys that these name, the keys that the
-    kubelet manages, and kubeconfigs in the directories of nodes that are for this cluster alone. A cluster is
-    identified by its CA or, without one, by its server. If a control plane or etcd also runs on the host, none of the
-    files counts as the node's own, since these components may use them, too.
+    The node owns the kubeconfigs of its kubelet and kube-proxy, the key and token files that they refer to, the keys
+    that the kubelet manages, and kubeconfigs in node directories that are for this cluster alone. It also owns the keys
+    beside the CNI configuration. ``of_network`` are the files that the CNI configuration refers to; the node owns a key
+    among them if the key is in a node directory or in /etc/calico.
 
-    ``of_network`` are the files that the CNI configuration names. Their keys in a node's directories are its own, and
-    so are the keys beside that configuration.
+    If a control plane or etcd also runs on the host, the node owns no file, since these components may use the same
+    files.
     """
     configs = {path: config for path, text in files.items() if (config := _parse_kubeconfig(path, text, files))}
     named = [configs[path] for path in parts.kubeconfigs if path in configs]
@@ -158,9 +158,9 @@ def judge(
 
 
 def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeconfig | None:
-    """Return the kubeconfig in ``text``, None where it is none."""
+    """Parse ``text`` as a kubeconfig; return None if it is not a valid kubeconfig."""
     try:
-        parsed = yaml.load(text, Loader=_LOADER)  # noqa: S506 - a safe loader, the quick one where there is one
+        parsed = yaml.load(text, Loader=_LOADER)  # noqa: S506 - _LOADER is CSafeLoader or SafeLoader
         if not isinstance(parsed, dict) or parsed.get("kind") != "Config":
             return None
         clusters = [dict(each["cluster"] or {}) for each in parsed.get("clusters") or ()]
@@ -185,7 +185,7 @@ def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeco
 
 
 def _pem(fields: Mapping[str, Any], name: str, where: PurePosixPath, files: Mapping[str, str]) -> str:
-    """Return a certificate that is in a kubeconfig, or in a file that it names."""
+    """Return the certificate ``name`` of a kubeconfig entry, from embedded data or from the referenced file."""
     if data := fields.get(f"{name}-data"):
         try:
             return base64.b64decode(data).decode()

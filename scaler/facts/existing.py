@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
-# API server, etcd's clients, etcd's members.
+# The API server's port, and etcd's client and peer ports.
 PORTS = (6443, 2379, 2380)
 CA_FILE = "/etc/kubernetes/pki/ca.crt"
 
@@ -49,7 +49,7 @@ class EndpointState(Value):
 
 
 class ClusterTraces(Value):
-    """What was found on a host; ``claims`` are scaler's own records there, by bundle."""
+    """The signs of an existing cluster on a host; ``claims`` are from scaler's receipts there, by bundle name."""
 
     ca: str
     claims: dict[str, Claim]
@@ -61,7 +61,7 @@ class ClusterTraces(Value):
 
 
 def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> ClusterTraces:
-    """Return what is on ``host``; nothing is changed."""
+    """Return the signs of an existing cluster on ``host``; nothing is changed."""
     settings = cluster.settings
     # The operator's own load balancer may exist before the cluster does.
     own = () if settings.loadbalancer == "external" else (settings.api_port,)
@@ -102,7 +102,7 @@ def is_own(found: ClusterTraces, host: Host, cluster: Cluster) -> bool:
     names = {"master"} if host in cluster.masters else {"etcd"} if host in cluster.etcd else set(found.claims)
     ca = _ca(cluster)
     claims = [claim for name, claim in found.claims.items() if name in names and claim.cluster == cluster.name]
-    # A rotation changes the file, but not the digest in the record.
+    # A CA rotation changes ca.crt, but not the digest in the receipt.
     return bool(ca) and any(
         claim.ca == hashlib.sha256(ca).hexdigest() or bundles.same_cluster(found.ca, ca) for claim in claims
     )

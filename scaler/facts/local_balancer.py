@@ -1,4 +1,4 @@
-"""Find the service through which the kubelet of a host reaches the API servers, if it runs on that host."""
+"""Find the local service, usually a load balancer, through which a host's kubelet reaches the API servers."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ class _Listeners(Value):
 
 
 class LocalBalancer(NamedTuple):
-    """Its unit; a ``dedicated`` one is a load balancer that listens on no other address or port."""
+    """The service's unit; ``dedicated`` means a load balancer that listens only on loopback, on the API's port."""
 
     unit: str
     dedicated: bool
 
 
 def find(ssh: Ssh, host: Host, server: str) -> LocalBalancer | None:
-    """Return the service that listens at ``server``, the URL in a kubelet's kubeconfig, if that is on loopback."""
+    """Return the service that listens at the kubelet's ``server`` URL; None unless the URL is on loopback."""
     url = urlsplit(server)
     if not is_loopback(url.hostname or ""):
         return None

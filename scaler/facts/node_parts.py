@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 NODE = ("kubelet", "kube-proxy")
 CONTROL_PLANE = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"})
-# The flags of the control plane and etcd that name what a new master must not have yet.
+# Flags of the control plane and etcd whose paths must not exist on a host that becomes a master.
 _OWN_FILES = (
     "cert-file",
     "peer-cert-file",
@@ -33,8 +33,9 @@ DIRECTORY = "/var/lib/kubelet"
 class Parts(NamedTuple):
     """The node's units and directories, and the files that its kubelet and kube-proxy authenticate with.
 
-    ``programs`` are the directories of its binaries; ``control_plane`` are components of the control plane that also
-    run there, ``stopped`` the units, certificates and data of those that do not. ``server`` is the kubelet's.
+    ``programs``: the directories of the node's binaries. ``control_plane``: the control-plane components that run on
+    the host. ``stopped``: the unit files, certificates and data of control-plane components that are installed but do
+    not run. ``server``: the URL in the kubelet's kubeconfig.
     """
 
     units: tuple[str, ...]
@@ -50,7 +51,7 @@ class Parts(NamedTuple):
 
 
 def inspect(ssh: Ssh, host: Host) -> Parts:
-    """Read the parts from the units of ``host``, whatever their names are, and from the files that these name."""
+    """Read the node's layout from the units of ``host``, whatever their names, and from their configuration files."""
     found = {unit.component: unit for unit in collect.inspect(ssh, host).units}
     kubelet, proxy = (_component(found.get(name), name) for name in NODE)
     kubeconfigs = (
@@ -86,7 +87,7 @@ def _files_of(unit: Unit) -> list[str]:
     fields = {"cert-file": "client-transport-security.cert-file", "peer-cert-file": "peer-transport-security.cert-file"}
     paths = [_value(component, flag, fields.get(flag, flag)) for flag in _OWN_FILES]
     data = _value(component, "data-dir", "data-dir").rstrip("/")
-    # Others may use a directory that is not named after etcd.
+    # Other programs may share a directory that is not named after etcd, so only member/ counts there.
     paths.append(data if not data or "etcd" in PurePosixPath(data).name else f"{data}/member")
     return [path for path in (*(file.path for file in unit.files[:1]), *paths) if path.startswith("/")]
 

@@ -12,11 +12,12 @@ _FRAGMENTED = "awk '/^Ip: [0-9]/ {print $18} /^Ip6FragOKs/ {print $2}' /proc/net
 
 
 def full_sized(address: str, what: str) -> str:
-    """Return a line that sends one packet as large as the interface's MTU to ``address``.
+    """Return a shell command that sends one packet as large as the interface's MTU to ``address``.
 
-    It waits until ``address`` answers small packets first. The kernel forbids fragmentation on the way. Where a link
-    has a smaller MTU, the packet is lost. The sender may then get an ICMP message and adapt, so only a pod that has not
-    sent a large packet before can detect the smaller MTU. A packet that is lost by chance is sent once more.
+    The command first waits until ``address`` answers small packets. The kernel sets Don't Fragment, so a link with a
+    smaller MTU drops the large packet. The sender may then get an ICMP message and adapt, so only a pod that has not
+    sent a large packet before can detect the smaller MTU. A lost packet is sent once more, in case it was lost by
+    chance.
     """
     head = 48 if ":" in address else 28
     big = f"ping -c 1 -W 2 -s $((mtu - {head})) {address} >/dev/null 2>&1"

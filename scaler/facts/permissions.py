@@ -1,4 +1,4 @@
-"""Ask the API server what the users of a new master may do: installers bind different roles to different users."""
+"""Check the RBAC permissions of a new master's users: installers bind different roles to different users."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def must_reach_kubelets(kube: Kube, user: str, groups: Sequence[str]) -> None:
-    """Raise PreflightError if kubelets would refuse an API server that is ``user``."""
+    """Raise PreflightError if kubelets would refuse an API server that authenticates as ``user``."""
     if not _may_create(kube, user, groups, resource="nodes", subresource="proxy"):
         raise PreflightError(
             f"the API server's user {user} may not use kubelets: kubectl logs and exec would fail",

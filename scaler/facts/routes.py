@@ -1,4 +1,4 @@
-"""Read the routes that a running node has apart from those of Kubernetes."""
+"""Read the routes of a running node that do not belong to the pod network."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _OF_PODS = re.compile(r" dev (cni|cbr|veth|kube-|cali|tunl|vxlan|wireguard|flann
 
 
 def site_routes(ssh: Ssh, host: Host, node_addresses: Collection[str]) -> set[str]:
-    """Return the destinations, in both families, that lead neither to another node nor to an interface of pods."""
+    """Return the destinations of the IPv4 and IPv6 routes that use neither a node as gateway nor a pod interface."""
     lines = ssh.run(host, ["ip", "route", "show", "table", "all"], timeout=10).out.splitlines()
     return {
         line.split()[0]

@@ -42,7 +42,7 @@ def flags(argv: Sequence[str]) -> dict[str, str]:
 
 
 class ControlPlaneFlags(Value):
-    """The flags of each component of Kubernetes' control plane on a host, and of those in static ``pods``."""
+    """The flags of a host's control-plane components, by name: ``components`` run on the host, ``pods`` in pods."""
 
     components: dict[str, dict[str, str]]
     pods: dict[str, dict[str, str]] = Field(default={})
@@ -64,11 +64,13 @@ def _etcd_servers(given: Mapping[str, str]) -> tuple[str, ...]:
 
 
 class Running(Value):
-    """The components with their arguments, certificates (PEM) by where each was found, and etcd's quota in bytes or 0.
+    """The components that run on a host, with their command lines.
 
-    ``etcd_listens``: something listens on the port of etcd's clients. ``api_connections``: own and remote address of
-    each connection to the API server's port. ``kubeconfigs``: those of kubelet and kube-proxy, with their server.
-    ``proxy_fails``: the unit of kube-proxy has failed or keeps exiting; ``proxy_mode`` is then the configured one.
+    ``certificates``: PEM, by the path or address where each was found. ``quota``: etcd's backend quota in bytes, or 0
+    if none is set. ``etcd_listens``: a process listens on etcd's client port. ``api_connections``: local and remote
+    address of each connection to the API server's port. ``kubeconfigs``: path and server URL, for kubelet and
+    kube-proxy. ``proxy_fails``: the unit of kube-proxy has failed or keeps exiting; ``proxy_mode`` then comes from its
+    configuration.
     """
 
     components: dict[str, tuple[str, ...]]
@@ -95,7 +97,7 @@ class Running(Value):
 
 
 def inspect(ssh: Ssh, host: Host, *, etcd: bool, client: EtcdClient | None = None) -> Running:
-    """Return what runs on ``host``; with ``etcd``, also the certificate that its member shows to ``client``."""
+    """Return the components that run on ``host``; with ``etcd``, also the certificate that its etcd member serves."""
     client = client or EtcdClient()
     request = {"etcd": [client.address(host), client.certificate, client.key] if etcd else []}
     failed = "its processes could not be read"

@@ -1,4 +1,4 @@
-"""List the files of the store that scaler's own playbooks install on each kind of host."""
+"""List the files of the binary store that scaler's own playbooks install on each kind of host."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ CONTAINERD = ("containerd", "containerd-shim-runc-v2", "ctr")
 def binaries_for(
     settings: Settings, hosts: Iterable[Host], *kinds: Callable[[Settings], Iterable[Binary]]
 ) -> tuple[Binary, ...]:
-    """Return the store's files of all ``kinds``, like worker_binaries, for each architecture among ``hosts``."""
+    """Return the store's files for each architecture among ``hosts``; ``kinds`` are functions like worker_binaries."""
     one_each = {host.arch: host for host in hosts}.values()
     return tuple(dict.fromkeys(file for host in one_each for kind in kinds for file in kind(settings.for_host(host))))
 
 
 def kubectl_binary(settings: Settings) -> Binary:
-    """Return the kubectl that runs on this machine, whose architecture may be that of no host."""
+    """Return the kubectl for this machine, whose architecture may differ from that of every host."""
     arch = ARCHITECTURES.get(platform.machine(), settings.kubernetes_arch)
     return Binary("kubernetes", settings.kubernetes_version, arch, "kubectl")
 

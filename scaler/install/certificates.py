@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
 
 class Survey(NamedTuple):
-    """What was read on hosts and on this machine, and the errors of the other hosts.
+    """The certificates of each host and of this machine, and the errors of the hosts that could not be read.
 
-    ``offsets`` are the seconds by which each host's clock differs from this machine's at least.
+    ``offsets`` has a lower bound, in seconds, for the difference between each host's clock and this machine's.
     """
 
     found: dict[str, HostCertificates]
@@ -35,7 +35,11 @@ class Survey(NamedTuple):
     offsets: dict[str, float]
 
     def certificates(self) -> list[FoundCertificate]:
-        """Return the cluster's certificates: a file that no service names may have those of other clusters, too."""
+        """Return the certificates of this cluster.
+
+        A file that no service uses, like an administrator's kubeconfig, may also be for other clusters. Its
+        certificates count only if they belong to a CA that a service uses.
+        """
         every = [each for host in self.found.values() for each in host.certificates]
         used = {each.parsed for each in every if each.entry.used_by and each.entry.kind == "ca"}
 
@@ -47,13 +51,16 @@ class Survey(NamedTuple):
 
 
 def etcd_and_masters(cluster: Cluster) -> list[Host]:
-    """Return the members of etcd that are no masters, then the masters."""
+    """Return the dedicated etcd hosts, then the masters."""
     masters = {host.name for host in cluster.masters}
     return [*(host for host in cluster.etcd if host.name not in masters), *cluster.masters]
 
 
 def survey(ssh: Ssh, clock: Clock, cluster: Cluster, hosts: Iterable[Host], records: Path) -> Survey:
-    """Read this machine, the control plane and ``hosts``; ``records`` is the cluster's state directory."""
+    """Read the certificates of this machine, the control plane and ``hosts``.
+
+    ``records`` is the cluster's state directory.
+    """
     result = Survey({HERE: facts.inspect_here(cluster.settings, records)}, {}, {})
 
     def read(host: Host) -> HostCertificates:
@@ -71,7 +78,10 @@ def survey(ssh: Ssh, clock: Clock, cluster: Cluster, hosts: Iterable[Host], reco
 
 
 def signer_for(ssh: Ssh, clock: Clock, cluster: Cluster, read: Survey) -> Signer:
-    """Return the signer of the cluster. It takes no CA from a worker, which anybody with root there could forge."""
+    """Return a Signer with the CAs found on this machine and the control plane.
+
+    CAs on workers are ignored: anybody with root on a worker could forge them.
+    """
     hosts = [host for host in reversed(etcd_and_masters(cluster)) if host.name in read.found]
     trusted = {HERE, *(host.name for host in hosts)}
     known = [each for name in trusted for each in read.found[name].certificates if each.entry.source == "file"]

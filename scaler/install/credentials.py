@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host, Settings
 
-    # Names for serving certificates, by the flag of the certificate.
+    # Subject alternative names, by the flag of their serving certificate, like --tls-cert-file.
     Names = Mapping[str, Sequence[str]]
 
 CA_NAMES = ("ca", "etcd-ca", "front-proxy-ca")
@@ -75,7 +75,7 @@ def check_pki(cluster: Cluster, hosts: Sequence[Host], now: datetime) -> None:
 
 
 def _check_prepared(cluster: Cluster, host: Host, now: datetime) -> None:
-    """Check each certificate that was prepared for ``host``: its CA, its key and its names."""
+    """Check the CA, key and names of each certificate that the operator has put into pki_dir/hosts for ``host``."""
     ready = cluster.settings.pki_dir / "hosts" / host.name
     for name, (ca, subject, _) in _leaves(cluster, host).items():
         if (ready / f"{name}.crt").exists():
@@ -102,7 +102,7 @@ def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
 
 
 def given_names(cluster: Cluster, flag: str) -> tuple[str, ...]:
-    """Return the names that the inventory adds to the serving certificate in ``flag``."""
+    """Return the inventory's extra SANs: the API server's if ``flag`` is --tls-cert-file, else etcd's."""
     settings = cluster.settings
     return settings.kube_apiserver_cert_sans if flag == "--tls-cert-file" else settings.etcd_cert_sans
 
@@ -125,7 +125,7 @@ def apiserver_subject(cluster: Cluster, host: Host) -> CertificateSubject:
 
 
 def etcd_subject(host: Host, names: Iterable[str] = ()) -> CertificateSubject:
-    """Return the certificate subject of the etcd member on ``host``, with more ``names``."""
+    """Return the certificate subject of the etcd member on ``host``, with ``names`` as extra SANs."""
     return _with_names(
         CertificateSubject(host.name, dns=(host.name, "localhost"), addresses=(host.address, "127.0.0.1")), names
     )
@@ -152,10 +152,10 @@ def _leaves(
 def issue_files(
     cluster: Cluster, host: Host, now: datetime, *, etcd_only: bool = False, names: Names | None = None
 ) -> dict[str, bytes]:
-    """Return all of ``host``'s credentials by the names of their files.
+    """Return all of ``host``'s credentials by file name.
 
-    A certificate and key that exist in ``pki_dir``/hosts/<host>/ are used as they are; missing ones are issued, the
-    serving certificates also with ``names``.
+    A certificate and key that exist in ``pki_dir``/hosts/<host>/ are used as they are. Missing certificates are issued,
+    with ``names`` as extra SANs of the serving certificates.
     """
     pki, files = cluster.settings.pki_dir, dict[str, bytes]()
     ca, ready = read_pair(pki, "ca"), pki / "hosts" / host.name
@@ -167,7 +167,8 @@ def issue_files(
         return files | {name: bundles.read(pki / name) for name in ("ca.crt", "etcd-ca.crt")}
     for name in (*(f"{a}.crt" for a in CA_NAMES), "ca.key", "sa.pub", "sa.key", "encryption.yaml"):
         files[name] = bundles.read(pki / name)
-    # The controller manager signs only with a file of one certificate; it gets this one if ca.crt has more.
+    # The controller manager's signing file must hold exactly one certificate. It uses ca-signer.crt if ca.crt is a
+    # bundle.
     files["ca-signer.crt"] = bundles.as_pem(signing_certificate(ca))
     local = f"https://{host.address}:6443"
     for name in ("controller-manager", "scheduler"):

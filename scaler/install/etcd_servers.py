@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 UNIT = "kube-apiserver.service"
-# With its defaults an API server closes its port, and then waits a minute for watches, which never end by themselves.
-# Other requests get 5 s from then on.
+# By default a stopping API server closes its port, and then waits a minute for watches, which never end by themselves.
+# This script kills it 5 s after the port has closed, which leaves other requests time to finish.
 _END = r"""
 unit=kube-apiserver.service; pid=$(systemctl show --property=MainPID $unit | cut -d= -f2)
 systemctl "$1" $unit & job=$!
@@ -33,7 +33,7 @@ wait $job || exit
 
 
 def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.FileChange]:
-    """Return how the files of the running API server have to change; raises PreflightError if none has the list."""
+    """Return the file changes that set --etcd-servers to ``urls``; raises PreflightError if no file has the flag."""
     found = find(ssh, host, ["kube-apiserver"])
     texts = {path: found.text(path) for path in found.files}
     changed = setting_lines.with_changes(texts, "etcd-servers", ",".join(urls))
@@ -46,14 +46,14 @@ def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.F
 
 
 def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
-    """Write the list for the next start."""
+    """Set --etcd-servers to ``urls`` in the API server's files, without a restart."""
     for change in find_changes(ssh, host, urls):
         if change.new != change.old:
             host_files.replace(ssh, host, change, then="systemctl daemon-reload")
 
 
 def end_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:
-    """Stop or restart an API server that is in no load balancer."""
+    """Stop or restart an API server without waiting for watches; it must not be a load balancer's backend."""
     result = ssh.run(host, ["sh", "-c", _END, "end", verb], timeout=180)
     if result.status != 0:
         raise StepError(f"{host.name}: systemctl {verb} kube-apiserver: {result.err.strip()}")

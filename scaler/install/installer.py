@@ -1,4 +1,4 @@
-"""Choose how the hosts of a cluster are built: from scaler's templates, or after the hosts of an adopted cluster."""
+"""Choose how a cluster's hosts are built: from scaler's templates, or as copies of an adopted cluster's hosts."""
 
 from __future__ import annotations
 
@@ -34,5 +34,8 @@ def choose(settings: Settings) -> Installer:
 
 
 def node_installer(plan: Plan) -> NodeInstaller:
-    """Return what installs the nodes of ``plan``. The plan decides: a new master's node has a model of its own."""
+    """Return the installer for the nodes of ``plan``.
+
+    The plan decides, not the settings: a new master's node has its own model, built from the reference master.
+    """
     return ModelNodes(plan, plan.from_model) if plan.from_model else TemplateNodes(plan)

@@ -1,6 +1,6 @@
 """Define how masters and etcd members are built, and build them from scaler's templates."""
 
-# ruff: noqa: ARG002 - each implementation needs other arguments of the interface
+# ruff: noqa: ARG002 - each implementation uses only some arguments of the interface
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
@@ -54,10 +54,10 @@ _CLIENT_TLS = {
 
 
 class Addition(NamedTuple):
-    """The new ``hosts`` of ``group``, and what they need from all running ones.
+    """The new ``hosts`` of ``group``, and the settings that they inherit from the running hosts.
 
-    ``names`` are for serving certificates, by their flag. ``files`` are those that each component names. ``quota`` is
-    that of etcd in bytes, or 0 for its default.
+    ``names``: the SANs of each serving certificate, by its flag. ``files``: the paths that each component refers to.
+    ``quota``: etcd's backend quota in bytes, or 0 for the default.
     """
 
     hosts: Sequence[Host]
@@ -70,8 +70,8 @@ class Addition(NamedTuple):
 class Installation(NamedTuple):
     """One run of the playbook on a new ``host``, whose credentials are kept in the private ``directory``.
 
-    ``initial_cluster`` is empty until the host is a member of etcd. The two functions query the running hosts for the
-    ``names`` and the ``quota`` of an Addition.
+    ``initial_cluster`` is empty until the host is a member of etcd. ``read_names`` and ``read_quota`` query the running
+    hosts for their certificates' SANs and for etcd's quota.
     """
 
     host: Host
@@ -88,10 +88,10 @@ class MasterInstaller(ABC):
     """Build the masters and etcd members of one cluster, and change the API servers that run."""
 
     playbooks: ClassVar[Mapping[str, str]]
-    # What the operator has to delete on a removed host that scaler did not install.
+    # A hint about the data that the operator has to delete on a removed host that scaler did not install.
     data_left = ""
 
-    # While a change is planned.
+    # Methods for planning a change.
 
     @abstractmethod
     def check_local_files(self, cluster: Cluster, hosts: Sequence[Host], group: Group, now: datetime) -> None:
@@ -103,7 +103,7 @@ class MasterInstaller(ABC):
 
     @abstractmethod
     def ca_file(self, settings: Settings) -> bytes:
-        """Return the ca.crt by which a new host's receipt names its cluster."""
+        """Return the ca.crt whose digest identifies the cluster in a new host's receipt."""
 
     @abstractmethod
     def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
@@ -113,21 +113,21 @@ class MasterInstaller(ABC):
     def prepare_build(
         self, session: PlanningSession, state: ClusterState, addition: Addition, progress: Progress
     ) -> MasterBuild:
-        """Get all that the new hosts need onto this machine, and return the steps and facts for their plan."""
+        """Fetch the new hosts' files and programs to this machine, and return the steps and facts for their plan."""
 
     @abstractmethod
     def predict_setup(self, session: PlanningSession, addition: Addition, host: Host, others: Sequence[Setup]) -> Setup:
-        """Return how the components of the running ``others`` would run on the new ``host``."""
+        """Predict the flags and files of the new ``host``, for comparison with the running hosts ``others``."""
 
     @abstractmethod
     def configured_quota(self, cluster: Cluster, host: Host) -> int:
-        """Return the quota that the inventory gives the new member on ``host``; 0 if it inherits one."""
+        """Return the etcd quota that the inventory sets for ``host``; 0 if the running members' quota applies."""
 
     @abstractmethod
     def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
         """Return a warning about the credentials that a permanently lost host still has."""
 
-    # On a new host.
+    # Methods for installing a new host.
 
     @abstractmethod
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
@@ -155,7 +155,7 @@ class MasterInstaller(ABC):
 
     @abstractmethod
     def readyz_error(self, response: https.HttpResponse) -> str:
-        """Return why a ``response`` to /readyz without credentials is a failure; empty if it is none."""
+        """Return the error in a ``response`` to an anonymous /readyz request; empty if the response is acceptable."""
 
     @abstractmethod
     def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
@@ -163,13 +163,13 @@ class MasterInstaller(ABC):
 
     @abstractmethod
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Let the tested API server begin to stop, which takes seconds, if nothing needs it until its next start."""
+        """Begin to stop the API server after its test start, unless it is still needed; do not wait for the stop."""
 
     @abstractmethod
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Ensure that the next run of the playbook leaves the new API server running with --etcd-servers ``urls``."""
 
-    # On a master that runs.
+    # Methods for changing a running master.
 
     @abstractmethod
     def write_etcd_servers(
@@ -178,7 +178,10 @@ class MasterInstaller(ABC):
         """Write --etcd-servers wherever the API server reads it, and ``restart`` the API server if asked to."""
 
     def keep_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
-        """Write the running --etcd-servers, if an earlier change wrote another list without a restart."""
+        """Write ``urls``, the --etcd-servers of the running API server, back to its files.
+
+        An earlier change may have written another list without a restart.
+        """
         self.write_etcd_servers(ssh, run_playbook, host, urls, restart=False)
 
     @abstractmethod
@@ -187,7 +190,7 @@ class MasterInstaller(ABC):
 
     @abstractmethod
     def master_nodes(self, kube: Kube) -> list[str] | None:
-        """Return the Nodes with the role of a master; None if the role says nothing about this cluster's masters."""
+        """Return the names of the Nodes labelled as control plane; None if that label is unreliable in this cluster."""
 
 
 class TemplateMasters(MasterInstaller):
@@ -196,19 +199,19 @@ class TemplateMasters(MasterInstaller):
     playbooks: ClassVar = {"masters": "master_install.yml", "etcd": "etcd_install.yml"}
 
     def check_local_files(self, cluster: Cluster, hosts: Sequence[Host], group: Group, now: datetime) -> None:
-        """Check the files that the inventory names, and those in ``pki_dir``."""
+        """Check the extra files that the inventory lists, and the CAs, keys and certificates in ``pki_dir``."""
         credentials.check_extra_files(cluster.settings)
         credentials.check_pki(cluster, hosts, now)
         if group == "masters":
             credentials.must_be_trusted(cluster.settings, hosts)
 
     def store_binaries(self, settings: Settings, hosts: Sequence[Host], group: Group) -> Sequence[Binary]:
-        """Return etcd, and for a master the control plane and what a node runs."""
+        """Return etcd's binaries, and for masters also the binaries of the control plane and of a node."""
         kinds = (master_binaries, worker_binaries) if group == "masters" else (etcd_binaries,)
         return binaries_for(settings, hosts, *kinds)
 
     def ca_file(self, settings: Settings) -> bytes:
-        """Return the one in ``pki_dir``."""
+        """Return the ca.crt in ``pki_dir``."""
         return node_ca(settings, master=True)
 
     def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
@@ -245,7 +248,10 @@ class TemplateMasters(MasterInstaller):
         return quota if isinstance(quota, int) else 0
 
     def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
-        """Say when its certificates expire; the dates of those that scaler issued are not known on this machine."""
+        """Warn that the host still has valid credentials, and say when they expire.
+
+        scaler keeps no copy of the certificates that it issued, so only their maximum lifetime is known.
+        """
         expiries = []
         for path in sorted((settings.pki_dir / "hosts" / host.name).glob("*.crt")):
             until = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
@@ -260,7 +266,7 @@ class TemplateMasters(MasterInstaller):
         )
 
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
-        """Name the binaries."""
+        """List the binaries with their versions."""
         files = etcd_binaries(settings) if plan.adds_to == "etcd" else master_binaries(settings)
         names = ", ".join(f"{file.name} {file.version}" for file in files)
         return [
@@ -269,7 +275,7 @@ class TemplateMasters(MasterInstaller):
         ]
 
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
-        """Issue the credentials once in a run; a new member gets the quota of the running ones."""
+        """Issue the credentials once in a run; return ``etcd_config`` with the configured or the inherited quota."""
         host, directory = installation.host, installation.directory
         if not (directory / "ca.crt").exists():
             etcd_only = installation.group == "etcd"
@@ -280,7 +286,7 @@ class TemplateMasters(MasterInstaller):
         return {"etcd_config": _etcd_config(cluster, host) | ({QUOTA: quota} if quota else {})}
 
     def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
-        """Return those of the inventory, which a certificate that the operator prepared may lack."""
+        """Return the SANs that follow from the inventory; a certificate that the operator provided may lack some."""
         subjects = {}
         if group == "etcd" or cluster.own_etcd:
             member = credentials.etcd_subject(host, cluster.settings.etcd_cert_sans)
@@ -290,7 +296,7 @@ class TemplateMasters(MasterInstaller):
         return {path: (*subject.dns, *subject.addresses) for path, subject in subjects.items()}
 
     def etcd_tls(self, *, peer: bool) -> dict[str, str]:
-        """Return the paths of the roles."""
+        """Return the paths at which scaler's roles install etcd's peer or client credentials."""
         return _PEER_TLS if peer else _CLIENT_TLS
 
     def member_name(self, host: Host) -> str:
@@ -298,12 +304,12 @@ class TemplateMasters(MasterInstaller):
         return host.name
 
     def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
-        """Return all that its certificate is issued for."""
+        """Return all SANs that the inventory gives the API server's certificate."""
         subject = credentials.apiserver_subject(cluster, host)
         return (*subject.dns, *subject.addresses)
 
     def readyz_error(self, response: https.HttpResponse) -> str:
-        """Accept no refusal: scaler's load balancers check /readyz without credentials."""
+        """Count a refused anonymous request as an error: scaler's load balancers check /readyz without credentials."""
         return response.error
 
     def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
@@ -311,7 +317,7 @@ class TemplateMasters(MasterInstaller):
         return "127.0.0.1", CONTROLLER_PORTS[controller]
 
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Stop it; if that fails, the playbook restarts it."""
+        """Stop the API server without waiting; if the stop fails, the playbook restarts the unit later."""
         ssh.run(host, ["systemctl", "stop", "--no-block", etcd_servers.UNIT])
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
@@ -337,10 +343,10 @@ class TemplateMasters(MasterInstaller):
             super().keep_etcd_servers(ssh, run_playbook, host, urls)
 
     def prepare_stop(self, ssh: Ssh, host: Host) -> None:
-        """Do nothing: scaler's unit limits that wait."""
+        """Do nothing: scaler's unit already limits the wait for watches."""
 
     def master_nodes(self, kube: Kube) -> list[str]:
-        """Return the Nodes with the label of the role."""
+        """Return the names of the Nodes that have a control-plane role label."""
         return [node.name for node in node_metadata(kube) if node.is_master]
 
 

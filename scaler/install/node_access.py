@@ -1,7 +1,7 @@
 """Keep a removed node from creating its Node and renewing its certificate, and allow both to a node that joins.
 
-Only removed nodes are denied: each kubelet tries to create its Node when it starts, and stops working if the answer is
-not that it exists.
+This is a deny list of removed nodes, not a general ban: every kubelet tries to create its Node when it starts, and
+stops working if it gets any error other than AlreadyExists.
 """
 
 from __future__ import annotations
@@ -21,27 +21,29 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import JsonObject, Kube
 
 RENEWAL_BINDING = "scaler:node-certificate-renewal"
-# Only init creates it. On any other cluster, another installer may add a node with the name of a removed one.
+# Only `scaler init` creates this binding, so it marks a cluster that scaler built. On any other cluster, another
+# installer may add a node under the name of a removed node.
 KUBELET_API_BINDING = "scaler:kubelet-api"
 WEBHOOK = "removed-node.scaler.dev"
-# Its value is the Unix time from which no denied certificate is valid; empty if that is unknown.
+# The label of a denial. Its value is the Unix time at which the node's last certificate expires; empty if unknown.
 _LABEL = "scaler.dev/removed-node"
-# The kinds of each form of a denial, in the order of their deletion.
+# A denial is a webhook, or an admission policy with its binding. The resources are listed in the order of deletion.
 _FORMS = ((WEBHOOKS,), (ADMISSION_POLICY_BINDINGS, ADMISSION_POLICIES))
 _PRUNED_AT_ONCE = 20
 _RBAC = "rbac.authorization.k8s.io"
 RENEWAL_ROLE = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
 _USER = "system:node:"
-# From these versions on, the API server has admission policies, and tells them the fingerprint of a certificate.
+# The first Kubernetes versions that have admission policies, and that pass a client certificate's fingerprint to them.
 _POLICIES, _FINGERPRINTS = (1, 30), (1, 32)
 _MACHINE = "object.?status.?nodeInfo.?machineID.orValue('')"
 _CREDENTIAL = "request.userInfo.?extra[?'authentication.kubernetes.io/credential-id'].orValue([])"
 
 
 class RemovedNode(NamedTuple):
-    """A removed node, and when its certificates end; None if that is unknown.
+    """A removed node; ``until`` is the expiry of its certificates, or None if unknown.
 
-    Where its name cannot be denied, the ``fingerprints`` of its certificates are, or else the ID of its ``machine``.
+    If the node cannot be denied by name, it is denied by the ``fingerprints`` of its certificates, or else by its
+    ``machine`` ID.
     """
 
     name: str
@@ -51,7 +53,11 @@ class RemovedNode(NamedTuple):
 
 
 class Means(NamedTuple):
-    """What a cluster can deny: ``names`` only if no other installer adds nodes."""
+    """The ways in which a cluster can deny a removed node.
+
+    ``names``: by node name, which is safe only if no other installer adds nodes. ``policies``: with admission policies.
+    ``fingerprints``: by the fingerprint of a client certificate.
+    """
 
     names: bool
     policies: bool
@@ -59,7 +65,7 @@ class Means(NamedTuple):
 
 
 def read_means(kube: Kube) -> Means:
-    """Return what the cluster can deny."""
+    """Return the ways in which the cluster can deny a removed node."""
     version = versions.minor(kube.version())
     own = kube.find(resources.CLUSTER_ROLE_BINDINGS, KUBELET_API_BINDING) is not None
     return Means(names=own, policies=version >= _POLICIES, fingerprints=version >= _FINGERPRINTS)
@@ -77,7 +83,7 @@ def role_binding(name: str, role: str, kind: str, *subjects: str) -> JsonObject:
 
 
 def allow_renewal(kube: Kube, nodes: Collection[str], *, create: bool) -> None:
-    """Let the kubelets of ``nodes`` renew their client certificates; ``create`` a missing binding for that."""
+    """Let the kubelets of ``nodes`` renew their client certificates; with ``create``, create a missing binding."""
     found = kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)
     if found is None and create:
         kube.apply([role_binding(RENEWAL_BINDING, RENEWAL_ROLE, "Group", "system:nodes")])
@@ -86,10 +92,10 @@ def allow_renewal(kube: Kube, nodes: Collection[str], *, create: bool) -> None:
 
 
 def admit(kube: Kube, nodes: Collection[str]) -> bool:
-    """Undo ``deny`` for ``nodes``; return whether one was denied. The API servers notice that within seconds."""
+    """Undo ``deny`` for ``nodes``, which takes effect within seconds; return whether any of them was denied."""
     names, denied = [_object_name(node) for node in nodes], False
     for kinds in _FORMS if names else ():
-        # A user who may not read these has not created them.
+        # A user who may not read these resources has created no denial.
         with suppress(UnknownResourceError, ForbiddenError):
             found = [each["metadata"]["name"] for each in kube.get(kinds[-1], names)]
             denied = denied or bool(found)
@@ -101,7 +107,10 @@ def admit(kube: Kube, nodes: Collection[str]) -> bool:
 
 
 def deny(kube: Kube, means: Means, nodes: Sequence[RemovedNode], *, members: Iterable[str]) -> None:
-    """Deny ``nodes`` as much as the cluster can; ``members`` keep their renewal, like all Nodes."""
+    """Block the removed ``nodes`` in the strongest way that the cluster supports.
+
+    If certificate renewal must be limited to a list of nodes, ``members`` and the remaining Nodes keep that right.
+    """
     objects: list[JsonObject] = []
     may_renew = False
     for node in nodes:
@@ -117,7 +126,7 @@ def deny(kube: Kube, means: Means, nodes: Sequence[RemovedNode], *, members: Ite
             elif means.policies and node.machine:
                 objects += _policy(node, f"{_MACHINE} == {json.dumps(node.machine)}")
     if may_renew and (binding := kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)):
-        # RBAC cannot exclude a user from a group, so the binding names each of the others.
+        # RBAC cannot exclude a user from a group, so the binding lists every remaining node.
         listed = _listed_nodes(binding)
         allowed = {node.name for node in node_metadata(kube)} if listed is None else listed
         _list_nodes(kube, {*allowed, *members} - {node.name for node in nodes})
@@ -125,7 +134,7 @@ def deny(kube: Kube, means: Means, nodes: Sequence[RemovedNode], *, members: Ite
 
 
 def prune(kube: Kube, now: datetime) -> None:
-    """Delete some of the denials whose certificates have ended."""
+    """Delete the denials of nodes whose certificates have expired, a limited number in each call."""
     for kinds in _FORMS:
         with suppress(KubeError):
             found = (each["metadata"] for each in kube.get(kinds[-1], labels=_LABEL, metadata_only=True))
@@ -166,7 +175,7 @@ def _creation(resource: resources.Resource) -> JsonObject:
 
 
 def _policy(node: RemovedNode, condition: str) -> list[JsonObject]:
-    """Return the objects that deny the user of ``node`` Nodes and certificate requests if ``condition`` holds."""
+    """Return a policy and its binding that forbid ``node`` to create Nodes and CSRs if the CEL ``condition`` holds."""
     name, user = _object_name(node.name), json.dumps(_USER + node.name)
     message = f"the node {node.name} was removed from the cluster; add it again with scaler, or delete this policy"
     spec = {
@@ -182,7 +191,7 @@ def _policy(node: RemovedNode, condition: str) -> list[JsonObject]:
 
 
 def _webhook(node: RemovedNode) -> JsonObject:
-    """Return a webhook whose Service does not exist, so that it fails for the Node that a kubelet of ``node`` sends."""
+    """Return a webhook that rejects the creation of the Node ``node``: it calls a Service that does not exist."""
     webhook = {
         "name": WEBHOOK,
         "rules": [_creation(resources.NODES)],

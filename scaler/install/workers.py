@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 CACHE = "/var/cache/scaler"
 SIGN_SECONDS = 20.0
 API_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
-# The measure of a run that has the first end, in Unix time, of the certificates that the cluster signed for it.
+# The key in a run's measures for the earliest expiry, in Unix time, of the certificates that the cluster signed.
 CERTIFICATES_END = "certificates_end"
 TOKEN_MINUTES = 15
 _HOSTS_PER_MINUTE = 20
@@ -59,7 +59,7 @@ _UNITS = ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-b
 
 
 class PlanningSession(Protocol):
-    """What an installer uses of a session while a change is planned."""
+    """The part of a session that an installer uses while a change is planned."""
 
     cluster: Cluster
     ssh: ParamikoSsh
@@ -72,7 +72,7 @@ class PlanningSession(Protocol):
 
 
 class JoinContext(Protocol):
-    """What an installer uses of the context of the steps while nodes join."""
+    """The part of the steps' context that an installer uses while nodes join."""
 
     run: str
     cluster: Cluster
@@ -88,7 +88,7 @@ class JoinContext(Protocol):
 
     @property
     def note(self) -> Callable[[dict[str, Any]], None]:
-        """Return what writes a fact to the journal."""
+        """Return the function that writes a fact to the journal."""
 
     def secrets(self, host: str) -> Path:
         """Return the private directory for the credentials of ``host``."""
@@ -98,9 +98,10 @@ class JoinContext(Protocol):
 
 
 class WorkerInstaller(ABC):
-    """Supply the workers of one cluster with their programs, and know what a removed node leaves behind."""
+    """Supply a cluster's workers with their programs, and list the files and entries that a removed node leaves."""
 
-    # The groups whose hosts are detached if they have no receipt of scaler.
+    # A host of these groups without a receipt was set up by another installer: a removal detaches it instead of
+    # resetting it.
     detached_groups: tuple[str, ...] = ("workers",)
 
     def usable_model(self) -> WorkerModel | None:
@@ -115,12 +116,15 @@ class WorkerInstaller(ABC):
     def prepare_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], progress: Progress, *, joining: bool
     ) -> NodeBuild:
-        """Fetch and verify what ``hosts`` get, during their preflight; unless ``joining``, all are nodes already."""
+        """Fetch and verify the programs and files for ``hosts``, during their preflight.
+
+        ``joining`` is false if all the hosts are nodes already.
+        """
 
     def complete_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
     ) -> NodeBuild:
-        """Return ``build`` with what depends on the ``hosts`` that passed preflight."""
+        """Add the host-specific parts to ``build``, for the ``hosts`` that passed preflight."""
         del session, state, hosts
         return build
 
@@ -135,7 +139,7 @@ class WorkerInstaller(ABC):
 
     @abstractmethod
     def describe_prefetch(self, settings: Settings) -> list[str]:
-        """Describe what a host's cache gets."""
+        """Describe the files that a prefetch puts into a host's cache."""
 
     @abstractmethod
     def prefetch_playbook(self) -> tuple[str, dict[str, Any]]:
@@ -146,12 +150,12 @@ class WorkerInstaller(ABC):
         """Return whether a prefetch would change nothing on ``host``."""
 
     def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries | None:
-        """Return where other hosts may name the leaving ``hosts``; None if scaler writes no such entries."""
+        """Return the /etc/hosts entries and routes to remove for ``hosts``; None if scaler writes no such entries."""
         del cluster, state, hosts
         return None
 
     def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
-        """Return the units and paths that another installer may have left on ``host``, besides those of any node."""
+        """Return the units and paths that another installer may have left on ``host``, beyond a node's usual files."""
         del host
         return (), ()
 
@@ -161,12 +165,12 @@ class NodeInstaller(ABC):
 
     playbook: str
     units: tuple[str, ...] = tuple(f"{name}.service" for name in _UNITS)
-    # What every new Node carries.
+    # The labels, taints and annotations of every new Node.
     marks = Marks()
     # Whether the files of a node contain its pod CIDR, and the pod CIDRs that scaler chose, by node.
     uses_pod_cidr = False
     pod_cidrs: Mapping[str, str] = {}
-    # The cordoned node that new nodes imitate by staying cordoned.
+    # The name of the reference node if it is cordoned; new nodes then stay cordoned too.
     cordoned_like = ""
     # Whether the kubelet sends certificate requests that scaler has to approve.
     sends_requests = True
@@ -189,14 +193,14 @@ class NodeInstaller(ABC):
 
     @abstractmethod
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
-        """Return the variables of ``playbook`` for ``host``, which is installed with the others of ``batch``."""
+        """Return the variables of ``playbook`` for ``host``; ``batch`` has all hosts that are installed together."""
 
     @abstractmethod
     def start_kubelet(self, context: JoinContext, host: Host) -> bool:
-        """Have the kubelet use its client certificate; return whether it needs no serving certificate any more."""
+        """Have the kubelet use its client certificate; return False if it still waits for a serving certificate."""
 
     def master_marks(self, settings: Settings) -> Marks:
-        """Return what the Node of a master carries besides ``marks``."""
+        """Return the labels and taints that a master's Node gets in addition to ``marks``."""
         del settings
         return Marks()
 
@@ -206,7 +210,7 @@ class NodeInstaller(ABC):
         return frozenset({host.address})
 
     def earliest_heartbeat(self, clock: Clock) -> float:
-        """Return the time, in seconds since 1970, before which a heartbeat is not that of the started kubelet."""
+        """Return the Unix time from which a Node's heartbeat counts as coming from the newly started kubelet."""
         return clock.now().timestamp()
 
     def address_error(self, host: Host, node: Node) -> str:
@@ -225,7 +229,7 @@ class TemplateWorkers(WorkerInstaller):
     def prepare_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], progress: Progress, *, joining: bool
     ) -> NodeBuild:
-        """Verify the binaries, and that the kubelet reports the version that the store has for it."""
+        """Verify the binaries' digests, and that the store's kubelet reports ``kubernetes_version``."""
         del state, joining
         self.fetch_programs(session, hosts, progress)
         settings = session.cluster.settings
@@ -246,7 +250,7 @@ class TemplateWorkers(WorkerInstaller):
             )
 
     def describe_prefetch(self, settings: Settings) -> list[str]:
-        """Name the binaries."""
+        """List the binaries, and the container runtime if it comes from the distribution."""
         lines = [f"Keep in {CACHE}: {_binaries(settings)}.", "Send missing files, and delete those of other versions."]
         if settings.runtime_source == "distribution":
             lines.append("Install the distribution's container runtime if it is missing.")
@@ -289,11 +293,12 @@ class TemplateNodes(NodeInstaller):
     playbook = "worker_install.yml"
 
     def __init__(self, plan: Plan) -> None:
-        # The values of the existing nodes; an inventory with other values has already been refused.
+        # Variables inherited from the existing nodes; an inventory that contradicts them has already been refused.
         self._follows = plan.inherited_variables
-        # Only init leaves the profile to the playbook, which keeps that of a host that is set up already.
+        # Default to the legacy profile, except for init: there the playbook chooses, and keeps the profile of a host
+        # that is set up already.
         self._profile = {} if plan.creates_cluster else {profiles.VARIABLE: profiles.LEGACY}
-        # No kubelet's request is approved before all hosts are installed.
+        # Tokens last longer for more hosts, because no CSR is approved before all hosts are installed.
         self._token_minutes = scaled_int(TOKEN_MINUTES + len(plan.hosts) // _HOSTS_PER_MINUTE)
 
     def describe_credentials(self) -> list[str]:
@@ -341,7 +346,7 @@ class TemplateNodes(NodeInstaller):
         return {}
 
     def describe_files(self, settings: Settings) -> list[str]:
-        """Name the binaries, and the roles that have something to do."""
+        """List the binaries, and the roles that apply with these settings."""
         of_networks = {
             role for driver in find_modules("scaler.drivers.cni", "DRIVER").values() for role in driver.roles
         }
@@ -357,7 +362,7 @@ class TemplateNodes(NodeInstaller):
         return [f"Install {_binaries(settings)}.", f"Configure and start: {', '.join(roles)}."]
 
     def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
-        """Return those of the store; only the roles know their destinations."""
+        """Return the store's worker binaries, without destinations: only the roles know them."""
         settings = context.cluster.settings.for_host(host)
         if self._follows.get("kube_proxy_mode") == "none":
             settings = settings.model_copy(update={"kube_proxy_mode": "none"})
@@ -420,7 +425,10 @@ def _ipv6_variables(context: JoinContext, host: Host) -> dict[str, Any]:
 
 
 def read_ipv6(context: JoinContext, host: Host, reference: str = "") -> str:
-    """Return the IPv6 address of ``host``, near that of the node ``reference`` or of a master; it is read only once."""
+    """Return the IPv6 address of ``host``, which is read only once in a run.
+
+    If the host has several, prefer an address near the address of the node ``reference``, or of a master.
+    """
     if host.name not in context.addresses6:
         found = nodes(context.kube, [reference] if reference else [master.name for master in context.masters])
         context.addresses6[host.name] = node_ip6(context.ssh, host, first_ipv6(node.internal_ip6 for node in found))
@@ -452,9 +460,10 @@ def has_cached(ssh: Ssh, host: Host, digests: Collection[str]) -> bool:
 
 
 def node_ca(settings: Settings, *, master: bool) -> bytes:
-    """Return the ca.crt of a node with scaler's own files; a master's API server reads the same file.
+    """Return the ca.crt for a node that is built from scaler's templates.
 
-    During a rotation, the kubeconfig may not have the second CA yet.
+    A master gets pki_dir/ca.crt, because its API server reads the same file. A worker gets the CAs of the
+    administrator's kubeconfig, unless pki_dir/ca.crt has these CAs and more, as it may during a rotation.
     """
     path, given = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
     try:
@@ -485,7 +494,7 @@ def sign_requests(context: JoinContext, names: Collection[str], what: str) -> di
         return sum(bool(each.status.certificate) for each in csrs) != len(names)
 
     context.kube.approve(names)
-    # By default the controller manager signs at most 20 in a second (--kube-api-qps).
+    # By default the controller manager signs at most 20 requests a second (--kube-api-qps).
     seconds = SIGN_SECONDS + len(names) // 10
     timed_out = watcher.wait_while(unsigned, timeout=seconds)
     context.kube.delete(resources.CSRS, names)

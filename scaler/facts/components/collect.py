@@ -1,4 +1,4 @@
-"""Read how the components of a host are set up on its disk, with one command that changes nothing."""
+"""Read the units and configuration files of a host's components, with one read-only command."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ class ApiServer(Value):
 
 
 class Unit(Value):
-    """One component: the files of its unit, those that they name, its running process, and the binary's version."""
+    """A component's unit files, the files that they refer to, and the command line of its process.
+
+    ``version`` is the version of the binary on disk, ``running`` the version of the running process.
+    """
 
     component: str
     files: tuple[Text, ...]

@@ -61,9 +61,9 @@ def _fields(path: str, node: yaml.MappingNode, above: str = "", *, depth: int = 
 
 
 def read_containerd(path: str, text: str) -> ConfigFile:
-    """Return the settings of containerd's file by the end of their names, like ``cni.bin_dir``.
+    """Parse containerd's TOML file; a setting is named by its innermost table and its key, like ``cni.bin_dir``.
 
-    Each table is also returned as a field with its whole name, so that a check finds a plugin by its name.
+    Each table is also returned as a field with its full name, so that a check can find a plugin by name.
     """
     fields, table = [], ""
     for number, line in enumerate(text.splitlines(), 1):

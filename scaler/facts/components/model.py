@@ -27,7 +27,7 @@ class Location(Value):
 
 
 class Setting(Value):
-    """A flag, a field of a configuration file or a variable of the environment, by its name without dashes."""
+    """A flag, a configuration field or an environment variable; ``name`` has no leading dashes."""
 
     name: str
     value: str = ""
@@ -57,8 +57,9 @@ class ConfigFile(Value):
 
 
 class Component(Value):
-    """One component of one host; ``version`` is that of the binary that a restart would run.
+    """One component of one host.
 
+    ``version`` is the version of the binary that a restart would run, ``running`` the version of the running process.
     ``api`` is the server in the kubeconfig of a kubelet or kube-proxy.
     """
 
@@ -88,8 +89,9 @@ class Component(Value):
 class HostProperties(Value):
     """Properties of the host that decide whether a component starts.
 
-    ``serving``: its kubelet has a serving certificate that it requested; None if it was not read. ``serving_ended``
-    is the day on which that expired, ``serving_request`` a request for one that waits for approval.
+    ``serving``: the kubelet has a serving certificate that it requested from the cluster; None if unknown.
+    ``serving_ended``: the day on which that certificate expired. ``serving_request``: a CSR for a serving certificate
+    that waits for approval.
     """
 
     cgroup: int = 2

@@ -36,7 +36,7 @@ def of_unit(
     version: str = "",
     running: str = "",
 ) -> Component:
-    """Return the component as its ``unit`` starts it; without a unit, as its process was started."""
+    """Build a component from the files of its ``unit``, or from its process's ``argv`` if they have no command."""
     started = unit_files.resolve_command(unit, environment)
     words = started.words
     if words:
@@ -63,9 +63,9 @@ def of_unit(
 
 
 def of_file(file: Text, name: str = "") -> Component | None:
-    """Return the component that a single file is for: a unit, an environment file with flags, or a configuration file.
+    """Build a component from a single file: a unit, an environment file with flags, or a configuration file.
 
-    None if neither the file nor ``name`` shows the component.
+    Returns None if neither the file nor ``name`` identifies the component.
     """
     if re.search(r"^\s*\[(Service|Unit)\]", file.text, re.MULTILINE):
         started = unit_files.resolve_command([file], {})

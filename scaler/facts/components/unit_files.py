@@ -1,4 +1,4 @@
-"""Find what a systemd unit starts: apply drop-ins and environment like systemd, and keep the line of each word."""
+"""Resolve a unit's command line with drop-ins and variables, as systemd does, and keep the location of each word."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ class Started(NamedTuple):
 
 
 def resolve_command(unit: Sequence[Text], environment_files: Mapping[str, str]) -> Started:
-    """Return what ``unit`` (its fragment first, then its drop-ins) starts; ``environment_files`` are texts by path."""
+    """Return the command line and the environment of a unit.
+
+    ``unit`` has the unit file first, then its drop-ins. ``environment_files`` are file contents by path.
+    """
     command: list[Word] = []
     variables: dict[str, Word] = {}
     named: list[str] = []
@@ -71,7 +74,7 @@ _NEEDED = {"ExecStart", "Environment", "EnvironmentFile"}
 
 
 def _service_lines(unit: Sequence[Text]) -> Iterator[tuple[str, list[Word]]]:
-    """Yield the settings of [Service] that are needed here, each with the words of its value and their lines."""
+    """Yield each ExecStart, Environment and EnvironmentFile of [Service], with the words of its value."""
     for file in unit:
         section, key, words = "", "", list[Word]()
         for number, raw in enumerate(file.text.splitlines(), 1):
@@ -130,8 +133,7 @@ def _expanded(words: Sequence[Word], variables: Mapping[str, Word]) -> Iterator[
         first = False
         alone = re.fullmatch(r"\$(\w+)", text)
         if alone:
-            # Such a variable becomes one word for each word of its value. They get the line on which the variable is
-            # set.
+            # systemd splits the value of a bare $NAME into words. Their location is the line that sets the variable.
             value = variables.get(alone[1])
             yield from (Word(each, value.place) for each in _split(value.text)) if value else ()
             continue

@@ -1,5 +1,6 @@
-"""Scripts that read a host. They run there, by its own Python: 3.6 and later, standard library only.
+"""Scripts that run on a host with the host's Python: 3.6 and later, standard library only.
 
-``gateways.ssh.host_script`` sends a script with those that it imports names from, and calls one of its functions. The
-request is that function's keyword arguments, and its result is printed as JSON. Only ``renewal`` changes the host.
+``gateways.ssh.host_script`` sends a script together with the scripts that it imports, and calls one of its functions.
+The request is that function's keyword arguments, and the result is printed as JSON. Only ``renewal`` and ``prepare``
+change the host.
 """

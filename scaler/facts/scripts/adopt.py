@@ -1,6 +1,6 @@
-"""Read what the inventory of an adopted cluster needs.
+"""Read the facts from which ``scaler adopt`` writes an inventory.
 
-Keys leave the host only as a part of an administrator's kubeconfig, if that is requested.
+Keys leave the host only as part of an administrator's kubeconfig, and only on request.
 """
 
 import base64
@@ -29,7 +29,7 @@ from scaler.facts.scripts.common import (
 from scaler.facts.scripts.components import read as read_units
 from scaler.facts.scripts.running import proxy_mode
 
-# Programs that stand beside a component, by the component.
+# The command-line tools that are usually installed with each component.
 BESIDE = {"kubelet": ("kubectl",), "kube-apiserver": ("kubectl",), "etcd": ("etcdctl", "etcdutl")}
 ADMINS = (
     "/root/.kube/config",
@@ -46,7 +46,7 @@ SETTINGS_OF_ETCD = re.compile(r"ETCD_[A-Z_]*(?:URLS|NAME|CLUSTER|CLUSTER_STATE|C
 
 
 def binaries(running: Iterable[Process], hashed: Callable[[str], str]) -> Json:
-    """Return path and SHA-256 of each component's binary, and of the programs beside it."""
+    """Return path and SHA-256 of each component's binary, and of its command-line tools."""
     found = {}
     for process in running:
         path = link(process.path + "/exe")
@@ -60,7 +60,7 @@ def binaries(running: Iterable[Process], hashed: Callable[[str], str]) -> Json:
 
 
 def certificates(running: Iterable[Process]) -> Dict[str, List[str]]:
-    """Return the certificates that flags and ETCD_* of the components name, by path; keys are left out."""
+    """Return the certificates in the files that flags and ETCD_* variables refer to, by path; never keys."""
     words = [word for each in running for word in (*each.argv[1:], *etcd_environment(each).values())]
     paths = dict.fromkeys(word.rpartition("=")[2] for word in words)
     found = {path: CERTIFICATE.findall(small_text(path)) for path in paths if path.startswith("/")}
@@ -82,13 +82,13 @@ def admin_kubeconfigs() -> Iterator[Json]:
 
 
 def has_marker(marker: str) -> bool:
-    """Return whether the host has what an installer leaves: a path, or PATH:TEXT for a file with that text."""
+    """Return whether the host has an installer's ``marker``: a path, or PATH:TEXT for a file that contains TEXT."""
     path, _, text = marker.partition(":")
     return os.path.exists(path) and text in small_text(path)
 
 
 def read(*, markers: List[str], digests: bool, administrators: bool) -> Json:
-    """Read the host; the ``digests`` of all binaries take some seconds."""
+    """Return the host's units and facts; with ``digests`` also the SHA-256 of each binary, which takes seconds."""
     every = processes((*COMPONENTS, "containerd"))
     running = components(every)
     facts = {

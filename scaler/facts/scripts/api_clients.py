@@ -1,6 +1,7 @@
-"""Read a host's clients of API servers: connections and kubeconfigs.
+"""Read a host's kubeconfigs and its connections to API servers.
 
-Of a kubeconfig only scheme, host and port of its servers leave the host; of a process only its name.
+No credential leaves the host: a kubeconfig is reported by its paths and the scheme, host and port of its servers, and a
+process by its name and unit.
 """
 
 import contextlib
@@ -29,7 +30,7 @@ from scaler.facts.scripts.common import (
 from scaler.facts.scripts.timeouts import scaled
 
 API_PORT = 6443
-# Limits for each place that is searched.
+# The maximum depth and number of files for each directory that is searched.
 DEPTH, FILES = 3, 2000
 # A home directory on NFS or a name server may never answer.
 SECONDS = 6.0
@@ -72,7 +73,7 @@ def source_for(server: str) -> str:
 
 
 def named_by(process: Process) -> Iterator[str]:
-    """Yield the paths that a process names in its arguments or in $KUBECONFIG."""
+    """Yield each argument of a process and each entry of its $KUBECONFIG as an absolute path, which may not exist."""
     paths = process.environment().get("KUBECONFIG", "").split(":")
     # A kubelet uses its bootstrap kubeconfig only to join.
     words = re.sub(r"--bootstrap-kubeconfig[=\0][^\0]*", "", "\0".join(process.argv[1:])).split("\0")
@@ -82,7 +83,7 @@ def named_by(process: Process) -> Iterator[str]:
 
 
 def below(place: str) -> Iterator[str]:
-    """Yield ``place`` if it is a file, else the files below it."""
+    """Yield ``place`` itself, then the files below it, within the limits on depth and number."""
     yield place
     count = 0
     for directory, names, files in os.walk(place):
@@ -122,7 +123,7 @@ class Kubeconfigs:
             self.add(path)
 
     def add(self, path: str, process: Optional[Process] = None) -> List[str]:
-        """Record the file if it is a kubeconfig; return the kubeconfigs that it names."""
+        """Record the file if it is a kubeconfig; return the kubeconfig paths that the file refers to."""
         root = process.path + "/root" if process else ""
         try:
             about = os.stat(root + path)
@@ -146,7 +147,7 @@ class Kubeconfigs:
         return self.named[key]
 
     def resolve(self, name: str) -> None:
-        """Start to look up ``name`` as the programs of this host do."""
+        """Start to resolve ``name`` in a thread, with the host's resolver."""
 
         def look_up() -> None:
             with contextlib.suppress(OSError, ValueError):
@@ -167,7 +168,7 @@ def read(servers: List[str], port: int, places: List[str]) -> Json:
     """Read the connections to ``port`` of ``servers`` and to this host's API server, and search ``places``."""
     running = processes()
     own = [each for each in running if each.name == "kube-apiserver"]
-    # The connections to an API server in a pod would break, too.
+    # An API server in a pod counts too: its clients would also lose their connections.
     api = components(own).get("kube-apiserver") or next(iter(own), None)
     api_port = int(flag(api.argv, "secure-port") or API_PORT) if api else None
     incoming = {(each.address, each.peer) for each in sockets(ESTABLISHED) if each.port == api_port}

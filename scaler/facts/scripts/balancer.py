@@ -32,7 +32,7 @@ def describe(process: Process) -> Json:
         paths = [path for each in named for path in sorted(glob.glob(each + "/*.cfg")) or [each]]
         check = [program, "-c", *(word for each in named for word in ("-f", each))]
         signal = "USR2" if " -W" in command else ""
-    # Only new worker processes show that it has taken the configuration.
+    # Only new worker processes show that the load balancer has loaded the configuration.
     wait = '; for i in $(seq 100); do [ "$(%s)" = "$old" ] || exit 0; sleep 0.1; done; echo no new workers; exit 1'
     if "yes" in query("systemctl", "show", "-p", "CanReload", unit):
         reload = "systemctl reload " + shlex.quote(unit)
@@ -53,14 +53,14 @@ def is_balancer(process: Process) -> bool:
 
 
 def read() -> Json:
-    # nginx logs a warning if it may open fewer files than it has connections.
+    # nginx logs a warning if its limit of open files is below worker_connections.
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     return {"running": [describe(each) for each in processes() if is_balancer(each)]}
 
 
 def listening() -> Json:
-    """Return the services that listen on TCP ports; a pod's processes are none."""
+    """Return the systemd services that listen on TCP ports, without the processes of pods."""
     found = [
         {"address": each.address, "port": each.port, "program": owner.read("comm").strip(), "unit": owner.unit()}
         for each, owners in listeners().items()

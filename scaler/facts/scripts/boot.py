@@ -18,7 +18,7 @@ from scaler.facts.scripts.common import (
 
 RUNTIMES = ("containerd", "crio", "dockerd", "cri-dockerd")
 STARTED_BY = ("WantedBy", "RequiredBy", "BoundBy", "TriggeredBy")
-# Files that a unit loads at boot.
+# The file of saved iptables rules that each unit loads at boot.
 SAVED_RULES = {"netfilter-persistent": "/etc/iptables/rules.v4", "iptables": "/etc/sysconfig/iptables"}
 
 
@@ -51,7 +51,7 @@ def swap_units() -> List[str]:
 
 
 def swaps() -> Iterator[str]:
-    """Yield what switches swap on at boot, unless a unit switches it off again."""
+    """Yield the files, fstab entries and units that turn swap on at boot; nothing if a unit runs ``swapoff -a``."""
     for path in (*glob.glob("/etc/systemd/system/*.wants/*"), *glob.glob("/etc/systemd/system/kubelet.service.d/*")):
         if any(re.match(r"ExecStart(Pre)?=.*swapoff +(-a|--all)", line) for line in lines(path)):
             return
@@ -82,7 +82,10 @@ def blocked_modules() -> Dict[str, str]:
 
 
 def rules() -> Dict[str, str]:
-    """Return the rules of the table filter by their source. Without a table's name iptables-save loads no module."""
+    """Return the rules of iptables' filter table, by the backend or the saved file that has them.
+
+    iptables-save runs without ``-t``, so that it loads no kernel module.
+    """
     found = {"iptables": output("iptables-save"), "iptables-legacy": output("iptables-legacy-save")}
     found.update({path: "\n".join(lines(path)) for unit, path in SAVED_RULES.items() if enabled(unit + ".service")})
     tables = {name: re.findall(r"(?ms)^\*filter$(.*?)^COMMIT", content) for name, content in found.items()}
@@ -110,7 +113,7 @@ def read(names_of_sysctls: Iterable[str]) -> Json:
 
 
 def reboot_required() -> Optional[bool]:
-    """Return whether the system asks for a reboot; None if it has no way to."""
+    """Return whether the operating system asks for a reboot; None if it cannot report that."""
     if os.path.exists("/run/reboot-required") or os.path.exists("/run/reboot-needed"):
         return True
     program = shutil.which("needs-restarting", path=PROGRAMS_IN)
@@ -129,7 +132,7 @@ def unit_states(units: Iterable[str]) -> List[Dict[str, str]]:
 
 
 def starts_at_boot(state: Dict[str, str], *seen: str) -> bool:
-    """Return whether a unit is enabled, or is started by one that starts at boot."""
+    """Return whether a unit is enabled, or is pulled in by another unit that starts at boot."""
     if state.get("UnitFileState") not in ("disabled", "static") or state["Id"] == "multi-user.target":
         return True
     others = {name for key in STARTED_BY for name in state.get(key, "").split()}.difference(seen)

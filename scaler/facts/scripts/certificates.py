@@ -1,4 +1,4 @@
-"""Find the certificates in the files that a host's components name, and those that they serve."""
+"""Find the certificates that a host's components read from files or serve on TLS ports."""
 
 import base64
 import contextlib
@@ -31,7 +31,7 @@ from scaler.facts.scripts.components import CERT_DIR, ENVIRONMENT, unit_files, u
 
 SERVICES = (*COMPONENTS, "pod-routes", "flanneld")
 SERVERS = ("etcd", "kube-apiserver", "kubelet")
-# The record of a renewal that has not ended. Not *.json: those are receipts.
+# The file that records an unfinished renewal. It has no suffix, because each *.json in its directory is a receipt.
 RENEWAL = "renewal"
 BLOCK = re.compile(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
 EMBEDDED = re.compile(
@@ -42,7 +42,7 @@ PATH = re.compile(r"(?:^|[\s=:,\"'\[])-?(/[\w.@+/-]+|[\w.@+/][\w.@+/-]*(?:\.pem|
 NOT_READ = re.compile(r"/(proc|sys|dev|var/log|etc/ssl/certs|etc/pki/(ca-trust|tls/certs)|usr/share/ca-certificates)/")
 SIGNING_KEY = re.compile(r"--cluster-signing[\w-]*-key-file[=\s]\s*[\"']?(/[^\s\"'\\]+)")
 NETWORK = "/etc/cni/net.d"
-# A script, its environment file, a configuration, a kubeconfig, a certificate.
+# How many references are followed from file to file: script, environment file, configuration, kubeconfig, certificate.
 DEPTH = 5
 CLOCK_BOOTTIME = 7
 # The usual unit of each container runtime, by the name of its process.
@@ -52,20 +52,20 @@ DEPENDENTS = "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
 
 
 def text_of(path: str) -> str:
-    """Return a file of text, each byte as one character; empty for any other file."""
+    """Return a text file decoded as Latin-1; empty for a binary, large, excluded or unreadable file."""
     data = b"" if NOT_READ.match(path) else small_file(path)
     return "" if b"\0" in data else data.decode("latin-1")
 
 
 def fingerprint(block: str) -> str:
-    """Return the beginning of the SHA-256 of a certificate in PEM; empty if it is damaged."""
+    """Return the first 32 hex digits of a PEM certificate's SHA-256; empty if its Base64 is invalid."""
     with contextlib.suppress(ValueError):
         return hashlib.sha256(base64.b64decode(last(BLOCK.findall(block)))).hexdigest()[:32]
     return ""
 
 
 def rewrite(text: str, change: Callable[[str], str]) -> str:
-    """Return ``text`` with each certificate passed through ``change``, also those that a kubeconfig has in Base64."""
+    """Return ``text`` with each certificate passed through ``change``, including a kubeconfig's Base64 data."""
 
     def plain(part: str) -> str:
         return BLOCK.sub(lambda found: change(found.group(0)), part)
@@ -93,13 +93,13 @@ def certificates_in(text: str) -> List[str]:
 
 
 def named_in(text: str, directory: str) -> List[str]:
-    """Return the paths in ``text``, outside of its comments; a relative one is below ``directory``."""
+    """Return the paths in ``text``, outside of comments; relative paths are resolved against ``directory``."""
     settings = re.sub(r"(?m)^[ \t]*[#;].*$", "", text)
     return [os.path.normpath(os.path.join(directory, path)) for path in PATH.findall(settings)]
 
 
 def named_by_network(directories: List[str]) -> List[str]:
-    """Return the CNI configuration in use, which is the first by name, and the files that it names."""
+    """Return the paths of the active CNI configuration, the first by name, and of the files that it refers to."""
     every = sorted(path for each in directories for path in glob.glob(each + "/*"))
     paths = [path for path in every if path.endswith((".conf", ".conflist", ".json"))][:1]
     for path in paths:
@@ -113,7 +113,10 @@ def named_by_network(directories: List[str]) -> List[str]:
 
 
 def find_files(paths: Dict[str, List[str]], deepest: int = DEPTH) -> Json:
-    """Return the files with certificates among the ``paths`` of each user, and among those that these name."""
+    """Find each component's certificate files, following its configuration files; return them by real path.
+
+    ``paths`` has the files to start from, by component. The key "" is for files that belong to no component.
+    """
     files: Dict[str, Json] = {}
     for user, own in paths.items():
         waiting, seen = [(path, 0) for path in own], set()
@@ -130,7 +133,7 @@ def find_files(paths: Dict[str, List[str]], deepest: int = DEPTH) -> Json:
 
 
 def unit_text(files: List[Dict[str, str]]) -> str:
-    """Return a unit with its environment files, and with their variables filled in."""
+    """Return the text of a unit and its environment files, with each ${NAME} expanded."""
     text = "\n".join(file["text"] for file in files)
     text = "\n".join([text, *map(text_of, ENVIRONMENT.findall(text))])
     variables = dict(re.findall(r"(?m)^(?:Environment=[\"']?)?(\w+)=[\"']?([^\s\"']*)", text))
@@ -138,7 +141,7 @@ def unit_text(files: List[Dict[str, str]]) -> str:
 
 
 def unit_state(unit: str) -> Tuple[bool, Optional[Process]]:
-    """Return whether a unit runs, tries to, or starts at the next boot; and its main process."""
+    """Return whether a unit is meant to run (it is active, in transition, failed or enabled), and its main process."""
     state = output("systemctl", "show", "--property=ActiveState,UnitFileState,MainPID", unit)
     wanted = re.search(r"(?m)^(ActiveState=(active|activating|deactivating|failed)|UnitFileState=enabled)$", state)
     pid = re.search(r"(?m)^MainPID=([1-9]\d*)$", state)
@@ -162,7 +165,7 @@ def start_time(process: Process) -> float:
 
 
 def handshake(address: str, port: int, name: Optional[str], client: List[str]) -> str:
-    """Return the certificate that a server shows; empty if it shows none."""
+    """Return the certificate that a TLS server presents, as PEM; empty if the handshake fails."""
     context = ssl._create_unverified_context()
     with contextlib.suppress(OSError):
         if client:
@@ -175,7 +178,7 @@ def handshake(address: str, port: int, name: Optional[str], client: List[str]) -
 
 
 def served(service: str, process: Process, etcd_client: List[str]) -> Iterator[Json]:
-    """Yield what a process shows on each of its ports; an API server also has a certificate for calls to itself."""
+    """Yield the certificate that a process serves on each port, and an API server's loopback certificate."""
     own, shown = set(process.open_files()), set()
     for each in sorted(each for each in sockets(LISTEN) if each.name in own):
         address = "127.0.0.1" if each.address in ("0.0.0.0", "::") else each.address  # noqa: S104
@@ -189,7 +192,10 @@ def served(service: str, process: Process, etcd_client: List[str]) -> Iterator[J
 
 
 def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
-    """Yield name, unit, process and the unit's text of each service that runs or should; a static pod has no unit."""
+    """Yield name, unit, process and unit text of each service that runs or is meant to run.
+
+    The unit and its text are empty for a static pod.
+    """
     every = processes(SERVICES)
     running, network = components(every), link("/proc/self/ns/net")
     in_pods = {each.name: each for each in every if each.in_container() and each.namespace("net") == network}
@@ -197,7 +203,7 @@ def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
         process = running.get(name)
         unit = process.unit() if process else ""
         if not (process and process.read("cmdline")):
-            # With an expired certificate, a process may end at any moment, and has no unit then.
+            # A process with an expired certificate may exit at any moment; its unit cannot be read from /proc then.
             process, unit = None, name + ".service"
         files = unit_files(unit) if unit else []
         if not (process or files):
@@ -205,7 +211,7 @@ def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
             files = unit_files(unit) if unit else []
         wanted = bool(process)
         if files and not process:
-            # Its process may have another name, like that of an interpreter.
+            # The unit's process may run under another name, such as an interpreter's.
             wanted, process = unit_state(unit)
         if wanted:
             yield name, unit, process, unit_text(files)
@@ -220,7 +226,10 @@ def load(path: str) -> Json:
 
 
 def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> Json:
-    """Read the ``paths`` of each service, the files that match the patterns ``others``, and a renewal's record."""
+    """Return the certificate files, and the state of an unfinished renewal from the directory ``records``.
+
+    The search starts at the ``paths`` of each service, and at the files that match the glob patterns ``others``.
+    """
     record = load(os.path.join(records, RENEWAL))
     files = find_files(dict(paths, **{"": [path for each in others for path in sorted(glob.glob(each))]}))
     renewed = [fingerprint(change[side]) for change in record.get("changes", ()) for side in ("old", "new")]
@@ -249,12 +258,12 @@ def read(others: List[str], etcd_client: List[str]) -> Json:
             "runtimes": sorted(runtimes.intersection(restarted_with(unit))) if unit else [],
             "served": list(served(name, process, etcd_client)) if process and name in SERVERS else [],
         }
-    # A DaemonSet writes the files beside its configuration again at each start.
+    # Skip the files in the CNI directory: the network's DaemonSet rewrites them at each start.
     of_network = [path for path in named_by_network([NETWORK]) if not path.startswith(NETWORK)]
     files = read_files(paths, [*others, *map(glob.escape, of_network)], RECORDS)
     return dict(files, services=found, signing_keys=keys, of_network=of_network)
 
 
 def read_keys(paths: List[str]) -> Json:
-    """Return the private keys among ``paths``. They are requested only to sign with a CA that this machine lacks."""
+    """Return the private keys among ``paths``; scaler requests them only if pki_dir lacks the key of a CA."""
     return {"keys": [text for text in map(text_of, paths) if "PRIVATE KEY-----" in text]}

@@ -1,4 +1,4 @@
-"""What all scripts share: files, the output of programs, processes, sockets and TLS."""
+"""Helpers for all host scripts: read files, run programs, list processes and sockets, and set up TLS."""
 
 import contextlib
 import glob
@@ -20,11 +20,11 @@ CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-sche
 COMPONENTS = (*CONTROL_PLANE, "kubelet", "kube-proxy")
 PROGRAMS_IN = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 RECORDS = "/var/lib/scaler"
-# Directories that are not searched: data of pods, and what kubectl and pip keep.
+# Directories that are not searched: the data of pods, and the caches of kubectl and pip.
 SKIPPED = ("pods", "plugins", "cache", "http-cache", "volumes")
 CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 SERVER = re.compile(r"\bserver:\s*[\"']?(https?://[^\s\"',}]+)")
-# The size of the largest configuration file.
+# A file with more bytes is not read as a configuration file.
 LARGEST = 1 << 20
 ESTABLISHED, LISTEN = "01", "0A"
 
@@ -47,7 +47,7 @@ def read_text(path: str) -> str:
 
 
 def small_file(path: str) -> bytes:
-    """Return a file that may be a configuration; empty if it is too large for one."""
+    """Return the content of a file; empty if it is unreadable, or too large to be a configuration file."""
     with contextlib.suppress(OSError, ValueError):
         if os.path.getsize(path) <= LARGEST:
             return read_bytes(path)
@@ -78,7 +78,7 @@ def link(path: str) -> str:
 
 
 def claims() -> Dict[str, Dict[str, str]]:
-    """Return whose files scaler has placed here, by bundle."""
+    """Return the claim in each of scaler's receipts, by bundle name; a claim names the cluster that owns the files."""
     found = {}
     for path in glob.glob(RECORDS + "/*.json"):
         with contextlib.suppress(ValueError, AttributeError):
@@ -88,9 +88,10 @@ def claims() -> Dict[str, Dict[str, str]]:
 
 
 def output(*argv: str, seconds: float = 10, required: bool = False, with_errors: bool = False) -> str:
-    """Return what a program prints; empty if it is missing or, unless its answer is ``required``, too slow.
+    """Run a program and return its standard output; empty if the program is missing or times out.
 
-    ``with_errors`` adds its standard error, and returns nothing if it fails.
+    With ``required``, a timeout raises SubprocessError. With ``with_errors``, the result includes standard error, and
+    is empty if the program fails.
     """
     env = {"PATH": os.environ.get("PATH", os.defpath) + ":" + PROGRAMS_IN, "LC_ALL": "C"}
     err = subprocess.STDOUT if with_errors else subprocess.DEVNULL
@@ -108,12 +109,12 @@ def output(*argv: str, seconds: float = 10, required: bool = False, with_errors:
 
 
 def flag(argv: Sequence[str], name: str) -> str:
-    """Return the value of a flag, in either spelling; as for the program, the last one counts."""
+    """Return the value of ``--name=value`` or ``--name value``; if the flag is repeated, the last value."""
     return last(re.findall("\0--%s[=\0]([^\0]*)" % name, "\0".join(argv)))
 
 
 class Process:
-    """A process. Its ``name`` is that in its command line, also in a title like "nginx: worker process"."""
+    """A process in /proc. ``name`` is the program in its command line: "nginx" for "nginx: worker process"."""
 
     def __init__(self, pid: str) -> None:
         self.pid, self.path = pid, "/proc/" + pid
@@ -124,7 +125,7 @@ class Process:
         return read_text(self.path + "/" + name)
 
     def program(self) -> str:
-        """Return the path that its binary had when it started."""
+        """Return the path of the process's binary, even if that file has since been deleted or replaced."""
         return re.sub(r" \(deleted\)$", "", link(self.path + "/exe"))
 
     def unit(self) -> str:
@@ -143,7 +144,7 @@ class Process:
         return self.namespace("pid") not in ("", link("/proc/self/ns/pid")) or self.in_pod()
 
     def on_host(self) -> bool:
-        """Return whether it still runs, and in no container."""
+        """Return whether the process still runs, and is in no container."""
         return bool(self.namespace("pid")) and not self.in_container()
 
     def open_files(self) -> List[str]:
@@ -151,13 +152,16 @@ class Process:
 
 
 def processes(names: Optional[Collection[str]] = None) -> List[Process]:
-    """Return the processes with these names, or all, by their IDs; also those in containers."""
+    """Return the processes called ``names``, or all processes, sorted by PID; containers are included."""
     pids = sorted((pid for pid in os.listdir("/proc") if pid.isdigit() and int(pid) != os.getpid()), key=int)
     return [each for each in map(Process, pids) if each.argv and (names is None or each.name in names)]
 
 
 def components(among: Iterable[Process]) -> Dict[str, Process]:
-    """Return the processes of the host itself by name; of several, that of the unit with this name, or of any unit."""
+    """Return one process for each name, leaving out containers.
+
+    If several processes have the same name, prefer the process of NAME.service, then a process of any unit.
+    """
     own = [each for each in among if each.on_host()]
     found: Dict[str, Process] = {}
     for each in sorted(own, key=lambda each: (each.unit() != each.name + ".service", not each.unit())):
@@ -172,7 +176,7 @@ def pods(among: Iterable[Process]) -> Dict[str, List[str]]:
 
 
 class Socket(NamedTuple):
-    """A TCP socket; ``name`` is that among the open files of a process."""
+    """A TCP socket; ``name`` is its link target in /proc/PID/fd, like ``socket:[1234]``."""
 
     address: str
     port: int
@@ -182,7 +186,7 @@ class Socket(NamedTuple):
 
 
 def endpoint(text: str) -> Tuple[str, int]:
-    """Return address and port; the kernel prints an address as 32-bit numbers of this machine's byte order."""
+    """Parse ADDRESS:PORT of /proc/net/tcp, where an address is 32-bit hex numbers in the host's byte order."""
     address, _, port = text.partition(":")
     words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
     found = ipaddress.ip_address(struct.pack("=%dI" % len(words), *words))
@@ -190,7 +194,7 @@ def endpoint(text: str) -> Tuple[str, int]:
 
 
 def sockets(state: str, pid: str = "self") -> Iterator[Socket]:
-    """Yield the TCP sockets with ``state`` in the network of a process."""
+    """Yield the TCP sockets with ``state`` in the network namespace of a process."""
     for table in ("tcp", "tcp6"):
         for words in map(str.split, read_text("/proc/%s/net/%s" % (pid, table)).splitlines()[1:]):
             if words[3] == state:
@@ -217,7 +221,7 @@ def ports() -> Dict[int, str]:
 def trusting(
     ca: Optional[str] = None, ca_file: Optional[str] = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH
 ) -> ssl.SSLContext:
-    """Return a context that trusts the given CAs, or else those of the system, by the rules of Kubernetes."""
+    """Return a TLS context that trusts the given CAs, or else the system's, and is as lenient as Kubernetes."""
     context = ssl.create_default_context(purpose, cadata=ca, cafile=ca_file)
     # From Python 3.13 on, a CA without key usage would be refused. openssl creates such CAs.
     context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)

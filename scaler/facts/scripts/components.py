@@ -24,7 +24,7 @@ from scaler.facts.scripts.common import (
     small_text,
 )
 
-# Where systemd looks for units, what counts most first.
+# The directories in which systemd searches for units, highest precedence first.
 PLACES = (
     "/etc/systemd/system.control",
     "/run/systemd/system.control",
@@ -67,7 +67,7 @@ def unit_files(name: str) -> List[Dict[str, str]]:
 
 
 def unit_that_starts(component: str) -> str:
-    """Return the unit that starts a component under a name of its own, if one does."""
+    """Return the unit whose ExecStart runs ``component``, whatever the unit's name; empty if there is none."""
     shell = r"(?:\S*sh -c [\"']?(?:exec )?)?"
     command = re.compile(r"^ExecStart=[-@:+!]*%s(?:/\S*/)?%s(?:[\s\"']|$)" % (shell, component), re.MULTILINE)
     paths = [path for place in PLACES for path in sorted(glob.glob(os.path.join(place, "*.service")))]
@@ -75,9 +75,9 @@ def unit_that_starts(component: str) -> str:
 
 
 def api_server(text: str) -> Optional[Json]:
-    """Return the kubeconfig that a component's flags or configuration name, and where it has which server.
+    """Find the kubeconfig in a component's flags or configuration; return its path, server URL and the URL's line.
 
-    Nothing else of that file goes out: it may have a key.
+    Nothing else from the kubeconfig leaves the host, because it may contain a key.
     """
     for path in KUBECONFIG.findall(text):
         config = small_text(path)
@@ -88,7 +88,7 @@ def api_server(text: str) -> Optional[Json]:
 
 
 def certificates(text: str) -> Dict[str, str]:
-    """Return the certificates that a kubelet or kube-proxy has and nothing renews, by path. No key goes out."""
+    """Return the certificates of a kubelet or kube-proxy that are not rotated automatically, by path; never keys."""
     found = {path: small_text(path) for path in SERVING.findall(text)}
     for path in [] if RENEWS.search(text) else KUBECONFIG.findall(text):
         for embedded, value in CLIENT.findall(small_text(path)):
@@ -108,7 +108,7 @@ def is_same(path: str, other: str) -> bool:
 
 
 def describe(component: str, files: List[Dict[str, str]], running: Optional[Process]) -> Json:
-    """Return all that says how a component is set up, by its unit where it has one, else by its process."""
+    """Return a component's files, command line and versions, from its unit's ``files`` and its running process."""
     texts = "\n".join(file["text"] for file in files)
     environment = {path: small_text(path) for path in ENVIRONMENT.findall(texts)}
     argv, process = (running.argv, running.path + "/exe") if running else ([], "")
@@ -135,13 +135,13 @@ def describe(component: str, files: List[Dict[str, str]], running: Optional[Proc
 
 
 def serving(kubelet: Json) -> Json:
-    """Return whether the kubelet has a certificate that it requested to serve with, and the day since it is expired."""
+    """Return whether the kubelet has obtained a serving certificate by CSR, and its expiry date if it has expired."""
     texts = [file["text"] for file in kubelet["files"]] + list(kubelet["environment"].values())
     places = CERT_DIR.findall("\n".join([*texts, " ".join(kubelet["argv"])]))
     path = os.path.join(last(places) or "/var/lib/kubelet/pki", "kubelet-server-current.pem")
     found: Json = {"serving": os.path.exists(path)}
     try:
-        # The only reader of certificates in the standard library.
+        # This private function is the only way to parse a certificate file with the standard library.
         ends = ssl.cert_time_to_seconds(ssl._ssl._test_decode_cert(path)["notAfter"])  # type: ignore[attr-defined]
     except (AttributeError, KeyError, OSError, ValueError):
         return found

@@ -20,7 +20,7 @@ SECRET = re.compile(r"((?:key-data|token|secret|password|value)[\"']?\s*:\s*)(\"
 
 
 def paths(files: List[str], places: List[str]) -> Iterator[str]:
-    """Yield every requested file, and those below the places."""
+    """Yield ``files``, then all files below the directories that match the glob patterns ``places``."""
     yield from files
     for top in [found for pattern in places for found in sorted(glob.glob(pattern))]:
         for place, directories, names in os.walk(top):
@@ -30,7 +30,7 @@ def paths(files: List[str], places: List[str]) -> Iterator[str]:
 
 
 def read(files: List[str], places: List[str]) -> Json:
-    """Read ``files``, and search ``places``, which are directories or patterns of them."""
+    """Return the kubeconfigs and PEM files among ``files`` and below ``places``, with their secrets masked."""
     found, of_network = {}, named_by_network([place for place in places if place.endswith("/cni/net.d")])
     for path in paths(files + of_network, places):
         with contextlib.suppress(UnicodeDecodeError):

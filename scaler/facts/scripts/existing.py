@@ -20,19 +20,19 @@ from scaler.facts.scripts.common import (
 )
 from scaler.facts.scripts.timeouts import scaled
 
-# The others are distributions that run several components in one process.
+# The names after COMPONENTS are distributions that run several components in one process.
 PROGRAMS = (*COMPONENTS, "hyperkube", "k0s", "k3s", "kubelite", "rke2")
 CA_FILE = "/etc/kubernetes/pki/ca.crt"
 DATA = "/var/lib/etcd"
 KUBECONFIGS = ("/etc/kubernetes/*.conf", "/etc/kubernetes/*.kubeconfig", "/root/.kube/config")
 SERVER = re.compile(r"(?:^|[\s{,\"'])server[\"']?:\s*[\"']?https://([^\s\"'/,}]+)")
 SECONDS = 3
-# X509_V_ERR_CERT_HAS_EXPIRED: all else about the certificate is right.
+# X509_V_ERR_CERT_HAS_EXPIRED. A certificate that has only expired still counts as issued by the CA.
 EXPIRED = 10
 
 
 def has_data(directory: str) -> bool:
-    """Return whether there is any file below a directory; a file system's own lost+found is none."""
+    """Return whether there is any file below ``directory``, ignoring lost+found."""
     for _, directories, files in os.walk(directory):
         if files:
             return True
@@ -41,7 +41,7 @@ def has_data(directory: str) -> bool:
 
 
 def probe_api(server: str, ca: str) -> Dict[str, bool]:
-    """Return whether an API server answers there, and whether its certificate is by the CA."""
+    """Return whether an API server answers at ``server``, and whether ``ca`` issued its certificate."""
     host, _, port = server.rpartition(":") if re.search(r":\d+$", server) else (server, "", "443")
     unchecked, expired = ssl._create_unverified_context(), False
     contexts = [unchecked]
@@ -59,7 +59,7 @@ def probe_api(server: str, ca: str) -> Dict[str, bool]:
         except (OSError, ValueError):
             break
         else:
-            # One that lets nobody in answers with a Status.
+            # An API server that refuses anonymous requests answers with a Status object.
             answers = "gitVersion" in response or response.get("kind") == "Status"
             return {"answers": answers, "trusted": context is not unchecked or expired}
     return {"answers": False, "trusted": False}

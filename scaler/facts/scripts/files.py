@@ -1,7 +1,7 @@
-"""Read what a host's components need: their units, and the files that these name.
+"""Read the units of a host's components, and the files and programs that the units refer to.
 
-Of a file with a key, a token or a password, no more than a certificate and the API server's URL leave the host, unless
-secrets are requested for a new master.
+The text of a file with a key, a token or a password leaves the host only if ``secrets`` are requested. Otherwise a
+kubeconfig is reported by its client certificate and its server URL.
 """
 
 import base64
@@ -33,7 +33,7 @@ from scaler.facts.scripts.common import (
 
 ENABLED = "/etc/systemd/system/*.wants/*.service"
 KUBERNETES = ("kubelet", "kube-proxy")
-# What a program uses although no file names it.
+# The helper programs and default paths that each program uses although no file refers to them.
 HELPERS = {
     "containerd": ("containerd-shim", "containerd-shim-runc-v1", "containerd-shim-runc-v2", "ctr", "runc", "crictl"),
     "dockerd": ("docker", "docker-init", "docker-proxy"),
@@ -60,7 +60,7 @@ TUNING = (
     "/etc/systemd/journald.conf.d",
 )
 PATH = re.compile(r"(?:^|[\s=\"',\[])[-+!@]?((?:/[\w.@+*-]+)+)", re.MULTILINE)
-# Settings that name directories of which all files count.
+# Settings that name a directory whose files are all collected.
 WHOLE = re.compile(
     r"(?:config_path|bin_dir\b|cni-bin-dir|config-dir|staticPodPath|pod-manifest-path)\W+?(/[\w./:@+-]+)"
 )
@@ -80,7 +80,8 @@ SECRET = re.compile(
     r"(?!true\b|false\b)[^\s\"'{\[\]]|\bstats auth\s|\b(?:insecure-)?password[ \t]+[^\s=:]+[ \t]*$",
     re.MULTILINE,
 )
-# What installers and manuals write in place of a credential: one such word, or two with a colon, also in base64.
+# Sample values that installers and manuals write in place of a credential. A sample is one such word, or two joined by
+# a colon, and may be encoded in Base64.
 STAND_IN = (
     r"(?:<[a-z _-]+>|\$\{\w+\}|x{3,}|\*{3,}|(?:change|replace)[-_]?me"
     r"|(?:(?:my|your|example)[-_]?)?(?:user(?:[-_]?name)?|pass(?:word|wd)?|token|secret)(?:[-_]here)?)"
@@ -124,7 +125,7 @@ def has_secret(text: str) -> bool:
 
 
 def command(process: Process) -> List[str]:
-    """Return the arguments of a service, with what etcd has in its environment as flags."""
+    """Return the command line of a process, with etcd's ETCD_* variables converted to flags."""
     given = process.environment().items() if process.name == "etcd" else ()
     flags = ["--%s=%s" % (key[5:].lower().replace("_", "-"), value) for key, value in given if key.startswith("ETCD_")]
     return [process.argv[0], *flags, *process.argv[1:]]
@@ -154,7 +155,7 @@ def properties(unit: str) -> Dict[str, str]:
 
 
 def enabled_services() -> Iterator[Tuple[str, str]]:
-    """Yield each enabled service with its text and that of its scripts."""
+    """Yield the name of each enabled service, with the text of its unit and of the scripts in its ExecStart."""
     for unit in sorted(glob.glob(ENABLED)):
         text = uncommented(text_of(unit))
         named = map(text_of, PATH.findall(" ".join(re.findall(r"(?m)^ExecStart=.*", text))))
@@ -186,7 +187,8 @@ class Collector:
     def add_service(self, process: Process) -> None:
         self.add_unit(process.unit())
         beside = os.path.dirname(process.program())
-        # Others in the PATH may belong to a package that the node does not use.
+        # Search only the process's PATH and its own directory: a program of the same name elsewhere may belong to a
+        # package that the node does not use.
         own = ":".join(filter(None, [process.environment().get("PATH"), beside]))
         places = dict.fromkeys(("runc", "crun", "conmon", *(HELPERS["dockerd"] if self.indirect else ())), own)
         helpers = [shutil.which(name, path=places.get(name, beside)) for name in HELPERS.get(process.name, ())]
@@ -197,7 +199,10 @@ class Collector:
         self.follow(line)
 
     def add_unit(self, name: str, *parents: str) -> None:
-        """Add a unit after its sockets and, on a node, after the services that it requires and no package has."""
+        """Add a unit and its files, after the active sockets that it depends on.
+
+        On a node, the services that the unit requires are added first too, unless they belong to a package.
+        """
         if name in self.units or name in parents:
             return
         unit = properties(name)
@@ -237,7 +242,7 @@ class Collector:
         elif os.path.isfile(path):
             text = text_of(path)
             runs = text.startswith(("\x7fELF", "#!"))
-            # The kubelet is always copied: a package of today may be newer than the API server.
+            # Kubernetes and etcd binaries are always copied: the current package may be newer than the cluster.
             package = package_of(path) if runs and not os.path.basename(path).startswith(("kube", "etcd")) else ""
             if package and os.path.basename(os.path.realpath(path)) not in replaced_in(package):
                 self.packages[path] = package
@@ -267,7 +272,7 @@ class Collector:
         whole = [path for paths in WHOLE.findall(text) for path in paths.split(":")]
         whole += PATH.findall(" ".join(WHOLE_LIST.findall(text))) if self.indirect else []
         if re.search(r"(?m)^kind: *Pod\b", text):
-            # Other paths in a static pod are those of its container.
+            # Only hostPath volumes are on the host; the other paths of a static pod are inside its containers.
             whole, text = re.findall(r"hostPath:[\s{]+path: *[\"']?(/etc/(?!ssl|kubernetes\s)[\w./-]+)", text), ""
         for path in whole:
             if not re.match(r"(/usr(/local)?)?(/s?bin)?/?$", path):
@@ -277,7 +282,7 @@ class Collector:
                 self.add(path)
 
     def add_api_rules(self) -> None:
-        """Add the enabled units that send the API's address to the masters with rules in the kernel."""
+        """Add the enabled units that forward the API's address to the masters with IPVS or DNAT rules."""
         servers = " ".join(each["server"] for each in self.kubeconfigs.values())
         addresses = "|".join(map(re.escape, re.findall(r"//(?!127\.)([\d.]+)", servers)))
         for name, text in enabled_services() if addresses and self.indirect else ():
@@ -313,10 +318,11 @@ class Collector:
 
 
 def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool, indirect: bool = True) -> Json:
-    """Read the components with these ``names``, and ``paths``; with a ``pod_network`` also what sets that up.
+    """Read the components called ``names``, and the files that match ``paths``.
 
-    Without ``indirect``, leave out what models of earlier releases lack: related units, lists of plugin directories,
-    Docker's programs in other directories, and owners.
+    With a ``pod_network``, also read the CNI configuration and the units that set routes to pods. Without ``indirect``,
+    leave out the items that models of earlier releases lack: related units, lists of plugin directories, Docker's
+    programs in other directories, and file owners.
     """
     found = Collector(secrets=secrets, of_node="kubelet" in names, indirect=indirect)
     every = components(each for each in processes(names) if each.unit())

@@ -59,7 +59,10 @@ def send(requests: List[Json], seconds: float) -> Json:
 
 
 def bind(address: str, port: int, end: float) -> socket.socket:
-    """Listen on a port, once whoever had it lets it go: a listener whose caller was killed ends by itself."""
+    """Listen on a port, and retry until the time ``end`` while the port is in use.
+
+    The listener of a killed run may still hold the port; it exits at its own timeout.
+    """
     while True:
         listener = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -84,10 +87,11 @@ def listen(
     seconds: float,
     pinned: Sequence[str] = (),
 ) -> Json:
-    """Answer on every port until clients of the same CA have requested the path from each, or the time is over.
+    """Serve HTTPS on ``ports``, and return each (client address, port) from which ``path`` was requested.
 
-    Members of etcd that already know the new host connect, too, for other paths: they are answered, but not counted.
-    ``pinned`` are certificates of clients that the controller has verified.
+    Stops when there are ``clients`` such pairs, or after ``seconds``. A client needs a certificate from the CA in
+    ``files``, or one of the ``pinned`` certificates, which scaler has verified. etcd members that already know the new
+    host request other paths: they are answered, but not counted.
     """
     tls = trusting(None, files["ca_file"], ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(files["certificate"], files["key"])

@@ -1,6 +1,6 @@
-"""Read a host's name, and a mark of each of its files.
+"""Read a host's name and a checksum of each file, so that two hosts can be compared.
 
-Equal files have equal marks. The content of a file that only root may read has no part in its mark.
+The checksum covers a file's size and its first 64 KiB. A file that is not world-readable is only reported as private.
 """
 
 import os
@@ -41,6 +41,6 @@ def read(places: List[str]) -> Json:
                 found.append((-status.st_mtime, path, mark(path, status)))
         except OSError:
             continue
-    # What was changed last comes first. A name that is not UTF-8 is written with escapes.
+    # The most recently modified file comes first. Characters outside ASCII are escaped, as a name may not be UTF-8.
     files = {ascii(path)[1:-1]: ascii(value) for _, path, value in sorted(found)}
     return {"hostname": socket.gethostname(), "files": files}

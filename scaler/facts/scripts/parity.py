@@ -1,7 +1,8 @@
-"""Read how a host's control plane runs.
+"""Read the command lines, environments and files of a host's control plane, to compare masters.
 
-Of the files that a component names, directly or in another file, only digests and certificates leave the host. scaler
-also imports it, to describe the files that a new host would get in the same way.
+The files that a component refers to, directly or through another file, are reported as digests and certificates; only
+etcd's configuration file is sent as text. scaler also imports this module, to describe a new host's planned files in
+the same way.
 """
 
 import base64
@@ -27,7 +28,7 @@ Lister = Callable[[str], List[str]]
 HASHED_BYTES = 1 << 26
 PATH = re.compile(r"(?:^|[=,])(/[^,:=]+)")
 FIELD = re.compile(r"([\w.-]+)[\"']?[ \t]*[:=][ \t]*[\"']?([\w./@+-]+)")
-# Only these fields can have a relative path; it starts at the directory of their file.
+# Only fields with these endings can hold a relative path, which starts at the directory of their file.
 RELATIVE = re.compile(r"(?i)(path|file|certificate|authority|key|config|bundle)$")
 NOT_READ = re.compile(r"/(proc|sys|dev|var/log)/")
 BLOCK = re.compile(r"-----BEGIN ([A-Z ]+)-----[^-]+-----END \1-----")
@@ -52,7 +53,7 @@ def without(text: str, words: Iterable[str]) -> str:
 
 
 def significant(data: bytes) -> str:
-    """Return a text without what its reader ignores: a byte order mark, comments, line ends, the order of CAs."""
+    """Normalize a file for comparison: drop byte order mark, comments and trailing spaces, and sort CA bundles."""
     text = re.sub("^\xef\xbb\xbf", "", data.decode("latin-1"))
     blocks = [found.group(0).replace("\r", "") for found in BLOCK.finditer(text)]
     if blocks and re.search("(?m)^-----BEGIN", text):
@@ -65,7 +66,10 @@ def certificates(text: str) -> str:
 
 
 def describe(path: str, data: bytes, own: List[str], listed: Lister) -> Json:
-    """Return a file's digests, as it is and without the host's ``own`` addresses, and the paths that it may name."""
+    """Return a file's two digests, its certificates, and the paths that it may refer to.
+
+    The second digest ignores the host's ``own`` name and addresses in lines that set an address.
+    """
     if len(data) > LARGEST or b"\0" in data:
         return {"digests": [hashlib.sha256(data).hexdigest()] * 2, "names": {}}
     names: Dict[str, str] = {}
@@ -93,7 +97,7 @@ def describe(path: str, data: bytes, own: List[str], listed: Lister) -> Json:
 
 
 def follow(paths: Iterable[str], own: List[str], read: Reader = read_file, listed: Lister = list_files) -> Json:
-    """Describe the files among ``paths`` and all that they name."""
+    """Describe the files at ``paths`` and, recursively, the files that they refer to."""
     files: Json = {}
     waiting = list(paths)
     while waiting:
@@ -110,9 +114,12 @@ def paths_in(process: Json) -> List[str]:
 
 
 def process_of(argv: List[str], variables: Dict[str, str], command: str, read: Reader = read_file) -> Json:
-    """Return a process without the ``variables`` that only fill in its unit's ``command``, and with etcd's file."""
+    """Return a process's command line and environment, and for etcd the text of its configuration file.
+
+    Variables that only supply arguments to the unit's ``command`` are left out: ``argv`` has their values.
+    """
     used = re.findall(r"\$\{?(\w+)", command)
-    # A script between the unit and the program may fill in URLs, like those of etcd's members.
+    # A wrapper script may also pass variables as arguments, such as the URLs of etcd's members.
     used += [name for name, value in variables.items() if "://" in value and any(w.endswith(value) for w in argv)]
     config = re.findall(r"-config-file[= ](\S+)", " ".join(argv)) or [variables.get("ETCD_CONFIG_FILE", "")]
     return {
@@ -123,21 +130,21 @@ def process_of(argv: List[str], variables: Dict[str, str], command: str, read: R
 
 
 def own_names() -> List[str]:
-    """Return the host's name and addresses, without those that can move to another host, like a VIP."""
+    """Return the host's name and fixed addresses; an address that can move, like a VIP, is left out."""
     lines = [line for line in output("ip", "-o", "address", "show", "scope", "global").split("\n") if line]
     fixed = [line for line in lines if not re.search(r"secondary|inet \S+/32 |/128 ", line)]
     return [socket.gethostname(), *re.findall(r"inet6? (\S+)/", "\n".join(fixed))]
 
 
 def read(names: List[str], paths: List[str], own: List[str]) -> Json:
-    """Read the components with these ``names``, their files, and those at ``paths``."""
+    """Read the components called ``names``, the files that they refer to, and the files at ``paths``."""
     running = {}
     for name, each in components(processes(names)).items():
         command = each.unit() and output("systemctl", "show", "-p", "ExecStart", each.unit(), seconds=30)
         running[name] = process_of(each.argv, each.environment(), command)
     files = follow([*paths, *(path for each in running.values() for path in paths_in(each))], own)
     for path, file in files.items():
-        # Any other value may be a secret.
+        # A value that is not the path of an existing file may be a secret, so it stays on the host.
         file["names"] = {name: target for name, target in file["names"].items() if target in files}
         file["modified"] = os.path.getmtime(path)
     lines = output("systemctl", "show-environment", seconds=30).split("\n")

@@ -1,4 +1,4 @@
-"""Find the files of a host that its CNI configuration names, and those that pods mount."""
+"""Find the files on a host that the CNI configuration refers to, or that pods mount."""
 
 import hashlib
 import itertools
@@ -10,7 +10,7 @@ from scaler.facts.scripts.certificates import certificates_in, named_by_network
 from scaler.facts.scripts.common import LARGEST, Json
 from scaler.facts.scripts.files import WRITTEN, package_of, text_of
 
-# A directory with more files has data, not settings.
+# A directory with more files than this limit is treated as data, not as configuration.
 MOST = 30
 
 
@@ -45,7 +45,10 @@ def read(networks: List[str], mounts: List[str], own_values: List[str]) -> Json:
 
 
 def mode_of(path: str) -> str:
-    """Return the mode for a copy. A new host's directories are open to all, so a file in a private one is private."""
+    """Return the mode for a copy of ``path``, without group and other access if its directory is private.
+
+    Directories on a new host are open to all users, so they would not protect the copy.
+    """
     is_open = os.stat(os.path.dirname(path)).st_mode & 0o001
     return "%04o" % (os.stat(path).st_mode & (0o777 if is_open else 0o700))
 

@@ -16,7 +16,8 @@ from scaler.facts.scripts.timeouts import scaled
 
 FSTAB = "/etc/fstab"
 SWAP_LINE = re.compile(rb"(?m)^(?=[ \t]*[^#\s]\S*[ \t]+\S+[ \t]+swap(?!\S))")
-# Debian's packages start these with a sample configuration. scaler starts the ones that the host needs.
+# Debian's packages start these services with a sample configuration. They are disabled after the installation; scaler
+# later starts the services that the host needs.
 DAEMONS = ("bird.service", "haproxy.service", "nginx.service")
 # No questions, and no restarts of other services.
 UNATTENDED = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_MODE": "l", "LC_ALL": "C"}
@@ -34,7 +35,7 @@ def run(argv: List[str]) -> Json:
 def install(packages: List[str]) -> Iterator[Json]:
     unused = [unit for unit in DAEMONS if not any(state(unit))]
     if shutil.which("apt-get", path=PROGRAMS_IN):
-        # A source that fails matters only if the installation fails too.
+        # A failed update of the package lists is reported only if the installation fails too.
         update = run(["apt-get", "-qq", "update"])
         options = ["-o", "DPkg::Lock::Timeout=%d" % scaled(LOCK_SECONDS), "-o", "Dpkg::Options::=--force-confold"]
         failed = run(["apt-get", "-qq", *options, "install", "--no-remove", "--no-install-recommends", *packages])
@@ -45,7 +46,7 @@ def install(packages: List[str]) -> Iterator[Json]:
 
 
 def turn_swap_off() -> Iterator[Json]:
-    # This comes first: it fails if the memory cannot hold what is in swap.
+    # swapoff runs before any file changes: it fails if the swapped pages do not fit into memory.
     yield run(["swapoff", "--all"])
     fstab, count = SWAP_LINE.subn(b"# disabled by scaler: ", read_bytes(FSTAB))
     if count:

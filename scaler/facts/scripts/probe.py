@@ -30,7 +30,7 @@ from scaler.facts.scripts.timeouts import limit_text, scaled
 from scaler.facts.scripts.tls import connect
 
 NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
-# useradd copies these to the home of the user etcd, which is its data directory.
+# useradd copies these files to the home of the user etcd, which is etcd's data directory.
 NO_DATA |= {".bashrc", ".bash_logout", ".bash_profile", ".profile"}
 
 
@@ -72,7 +72,10 @@ def space(path: str) -> Json:
 
 
 def closed_directory(path: str) -> str:
-    """Return the directory on the way to path that the user etcd cannot enter; it will own its data directory."""
+    """Return a directory at or above ``path`` that the user etcd cannot enter; empty if there is none.
+
+    /var/lib/etcd itself is skipped, because that user will own it.
+    """
     where = os.path.realpath(path)
     where = os.path.dirname(where) if path == "/var/lib/etcd" else where
     while where != "/":
@@ -106,9 +109,9 @@ def cgroups() -> Tuple[int, List[str]]:
 
 
 def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
-    """Return whether the kernel has each module, by its symbol in the configuration: there, absent, or unknown.
+    """Return "there", "absent" or "unknown" for each kernel module; ``symbols`` has their CONFIG_ names.
 
-    Inside the kernel it shows in the configuration only; as a module it is loaded, or a file below /lib/modules.
+    A module is there if it is built into the kernel, is loaded, or can be loaded from /lib/modules.
     """
     release = platform.release()
     settings = text("/boot/config-" + release)
@@ -140,7 +143,7 @@ def links() -> List[Json]:
 
 
 def has_data(path: str) -> bool:
-    """Return whether path is a file or has one below it; what file systems and packages create does not count."""
+    """Return whether ``path`` is a file or contains data; placeholders of file systems and packages do not count."""
     for _, directories, files in os.walk(path):
         directories[:] = [name for name in directories if name not in NO_DATA]
         if set(files) - NO_DATA or "member" in directories:
@@ -149,7 +152,7 @@ def has_data(path: str) -> bool:
 
 
 def docker() -> Json:
-    """Read Docker without a request to its socket, which could start it."""
+    """Read Docker's version, cgroup driver and number of containers; a request to its socket could start Docker."""
     shims = [each for each in processes() if each.name.startswith("containerd-shim") and "moby" in each.argv]
     return {
         "version": "".join(re.findall(r"Docker version ([^\s,]+)", output("dockerd", "--version"))),
@@ -159,7 +162,7 @@ def docker() -> Json:
 
 
 def read(**request: Any) -> Json:
-    """Read what ``preflight.probe.request`` asks for."""
+    """Return the host's facts for a ``request`` that ``preflight.probe.request`` has built."""
     version, controllers = cgroups()
     own = [
         n for n in os.listdir("/sys/class/net") if n != "lo" and not n.startswith(("cni", "veth", "kube-", "docker"))

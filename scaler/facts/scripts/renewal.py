@@ -20,7 +20,8 @@ from scaler.facts.scripts.certificates import RENEWAL, fingerprint, load, rewrit
 from scaler.facts.scripts.common import LISTEN, RECORDS, Json, Process, digest, output, read_bytes, sockets
 from scaler.facts.scripts.timeouts import scaled
 
-# As for the playbooks: a file of an earlier release was renamed into place at most this long after its receipt.
+# Earlier releases recorded no digests. They renamed a file into place at most this long after writing its receipt, so a
+# later change is an edit. The playbooks use the same limit.
 RENAME_SECONDS = 10.0
 GRACE_SECONDS = 5.0
 
@@ -74,7 +75,10 @@ def unedited_names(path: str, records: str) -> List[str]:
 
 
 def update_records(record: Json, records: str) -> None:
-    """Let later playbooks know the changed files as scaler's own, and the CA as that of the host's cluster."""
+    """Update the digests in scaler's records after certificates were replaced.
+
+    Otherwise later playbooks would treat the files as edited by hand, and a renewed CA as another cluster's.
+    """
     path = os.path.join(records, "written")
     written = load(path).get("files", {})
     for name, digests in record["own"].items():
@@ -87,7 +91,7 @@ def update_records(record: Json, records: str) -> None:
                 receipt = load(each)
                 if receipt.get("claim", {}).get("ca") in set(digests) - {entry["sha256"]}:
                     receipt["claim"]["ca"] = entry["sha256"]
-                    # The time of a receipt tells which of its files were edited.
+                    # Keep the receipt's modification time: files that are newer than their receipt count as edited.
                     store(each, receipt, keep_time=True)
     if record["own"]:
         store(path, {"version": 1, "files": written})
@@ -104,7 +108,7 @@ def change_files(record: Json, records: str, paths: List[str], change: Callable[
     contents = {}
     for path in paths:
         old = text_of(path)
-        new = rewrite(old, lambda block: change(path, block))  # noqa: B023 - it is called at once
+        new = rewrite(old, lambda block: change(path, block))  # noqa: B023 - called within this iteration
         if new != old:
             contents[path] = new.encode("latin-1")
             for name in unedited_names(path, records):
@@ -116,7 +120,10 @@ def change_files(record: Json, records: str, paths: List[str], change: Callable[
 
 
 def replace(run: str, paths: List[str], renewed: Dict[str, Json], records: str = RECORDS) -> Json:
-    """Put the ``renewed`` certificates in place: by the old one's fingerprint, the new ``pem`` and the old ``ends``."""
+    """Replace certificates in ``paths``, and record each change for a rollback.
+
+    ``renewed`` maps the fingerprint of an old certificate to its replacement (``pem``) and the old expiry (``ends``).
+    """
     record = load(os.path.join(records, RENEWAL)) or {"version": 1, "changes": [], "own": {}}
 
     def change(path: str, block: str) -> str:
@@ -132,7 +139,10 @@ def replace(run: str, paths: List[str], renewed: Dict[str, Json], records: str =
 
 
 def restore(runs: List[str], now: float, records: str = RECORDS) -> Json:
-    """Put back the certificates that ``runs`` have replaced; none, if one of them has ``expired``."""
+    """Restore the certificates that ``runs`` have replaced.
+
+    If any previous certificate has expired, restore nothing, and return the affected paths as ``expired``.
+    """
     record = load(os.path.join(records, RENEWAL))
     changes = [each for each in record.get("changes", ()) if each["run"] in runs]
     expired = sorted({each["path"] for each in changes if each["ends"] <= now})
@@ -163,7 +173,7 @@ def forget(runs: Optional[List[str]] = None, records: str = RECORDS) -> Json:
 
 
 def restart(name: str, unit: str) -> Json:
-    """Restart a unit, and return the ``error``; a process that only delays its end is killed, but never etcd.
+    """Restart a unit, and return systemctl's ``error``; kill an old process that is slow to exit, except etcd.
 
     An API server closes its port, and then waits a minute for watches. A kubelet that is starting ignores SIGTERM.
     """

@@ -1,4 +1,4 @@
-"""Read what runs on a host. Of the files that its components name, only certificates leave it, never a key."""
+"""Read the components that run on a host, with their certificates. No key leaves the host."""
 
 import base64
 import contextlib
@@ -28,11 +28,11 @@ from scaler.facts.scripts.timeouts import scaled
 
 NAMED = re.compile(r"[:=]\s*[\"']?(/[-._/A-Za-z0-9]+\.(?:crt|pem))")
 INLINE = re.compile(r"client-certificate-data:\s*[\"']?([A-Za-z0-9+/=]+)")
-# Of kube-proxy's configuration, which scaler and its like write as plain YAML: one key a line.
+# Fields of kube-proxy's configuration, which scaler and similar installers write as YAML with one key on each line.
 MODE = re.compile(r"^mode:\s*[\"']?(\w*)", re.MULTILINE)
 SCHEDULER = re.compile(r"^ipvs:\s*\n(?:[ \t]+.*\n)*?[ \t]+scheduler:\s*[\"']?(\w*)", re.MULTILINE)
 QUOTA = re.compile(r"quota-backend-bytes[:=]\s*(\d+)")
-# Of a kubeconfig, where it is: that of a kubelet is a flag, that of kube-proxy may be in its configuration.
+# The path of the kubeconfig in kube-proxy's configuration file. A kubelet gets its path from a flag.
 KUBECONFIG = re.compile(r"^\s*kubeconfig:\s*[\"']?([^\s\"']+)", re.MULTILINE)
 
 
@@ -42,7 +42,7 @@ def paths_in(argv: List[str]) -> List[str]:
 
 
 def certificates(argv: List[str]) -> Iterator[Tuple[str, str]]:
-    """Yield path and PEM of what a component was started with, or what a file that it was started with names."""
+    """Yield path and PEM of each certificate in the files of a command line, following references two levels deep."""
     todo, seen = [(path, 0) for path in paths_in(argv)], set()
     while todo:
         path, depth = todo.pop(0)
@@ -90,7 +90,7 @@ def proxy_settings(argv: List[str]) -> Tuple[str, str]:
 
 
 def failing_proxy() -> List[str]:
-    """Return the command line of a kube-proxy that systemd has given up or waits to start again."""
+    """Return kube-proxy's command line if its unit has failed or is waiting to restart; else an empty list."""
     text = output("systemctl", "show", "--property=ActiveState,ExecStart", "kube-proxy.service", seconds=5)
     failing = re.search(r"^ActiveState=(failed|activating)$", text, re.MULTILINE)
     return " ".join(re.findall(r"argv\[\]=(.*?) ;", text)).split() if failing else []
@@ -104,7 +104,7 @@ def kubeconfig(argv: List[str]) -> Optional[List[str]]:
 
 
 def commands() -> Json:
-    """Return the command lines of the host's components, and of those in static pods."""
+    """Return the command lines of the components that run on the host itself, and of the components in static pods."""
     every = processes(COMPONENTS)
     return {"components": {name: each.argv for name, each in components(every).items()}, "pods": pods(every)}
 

@@ -1,6 +1,7 @@
-"""Read what new services would find on a host.
+"""Read the host settings that would affect the services that scaler installs.
 
-It reads drop-ins, masks and environments of units, and connects to the API and to registries as those units would.
+The script reads the drop-ins, masks and environments of their units, and connects to the API and to registries as the
+services would.
 """
 
 import glob
@@ -47,7 +48,10 @@ def settings(content: str) -> List[Tuple[str, str]]:
 
 
 def drop_ins(*directories: str) -> List[str]:
-    """Return the files in systemd's directories of these names, in its order; one hides another of the same name."""
+    """Return the *.conf files of the drop-in ``directories``, sorted by name as systemd reads them.
+
+    If several files have the same name, only the file with the highest precedence is returned.
+    """
     paths = [path for each in directories for place in PLACES for path in glob.glob("%s/%s/*.conf" % (place, each))]
     return [path for _, path in sorted({os.path.basename(path): path for path in paths}.items())]
 
@@ -79,7 +83,7 @@ def default_environment() -> Variables:
 
 
 def drop_in(path: str) -> Json:
-    """Return the settings of a drop-in, and what it needs that the host does not have."""
+    """Return the keys that a drop-in sets, and the files and services that it needs but the host lacks."""
     pairs, missing = settings(text(path)), []
     for key, value in pairs:
         first = (value.split() or [""])[0]
@@ -92,7 +96,7 @@ def drop_in(path: str) -> Json:
 
 
 def is_exempt(host: str, port: Optional[int], no_proxy: str) -> bool:
-    """Return whether Go connects to host without a proxy."""
+    """Return whether a Go program with this ``no_proxy`` connects to ``host`` directly."""
     for entry in ["localhost", "127.0.0.0/8", "::1", *(each.strip().lower() for each in no_proxy.split(","))]:
         try:
             if ipaddress.ip_address(host) in ipaddress.ip_network(entry, strict=False):
@@ -123,7 +127,7 @@ def fetch(url: str, variables: Variables, headers: Dict[str, str], *, verify: bo
 
 
 def attempt(target: str, url: str, variables: Variables, action: Callable[[], object]) -> Json:
-    """Return what came of a request: an error if nothing answers, else the status."""
+    """Run the request ``action``; return the proxy that it uses, and its HTTP status or connection error."""
     proxy, source = proxy_for(url, variables)
     result: Json = {"target": target, "proxy": re.sub(r"^(\w+://|).*@", r"\1", proxy), "source": source}
     try:
@@ -165,7 +169,7 @@ def split_image(image: str) -> Tuple[str, str, str, str]:
 def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]]) -> Json:
     """Request the manifest of an image from its mirrors and its registry, as containerd does."""
     registry, name, tag, pinned = split_image(image)
-    # The inventory's mirrors replace the host's file.
+    # The inventory's mirrors replace the host's hosts.toml.
     given, top = mirrors.get(registry, []), "/etc/containerd/certs.d/"
     own = [] if given else list(filter(os.path.isdir, (top + registry, top + "_default")))
     hosts = text(own[0] + "/hosts.toml") if own else ""
@@ -184,7 +188,7 @@ def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]]) -> Jso
 
 def read(request: Json) -> Json:
     default, given = default_environment(), request["environments"]
-    # The exceptions of the login are not those of the services.
+    # urllib would apply the no_proxy of the SSH session, which the services do not have.
     for name in ("no_proxy", "NO_PROXY"):
         os.environ.pop(name, None)
     units, variables, proxied = [], {}, {}

@@ -40,7 +40,7 @@ def glibc() -> str:
 
 
 def may_lower_oom_score() -> bool:
-    """Try it in a process of its own, as runc does for each pod."""
+    """Return whether a child process can lower its oom_score_adj, as runc does for each pod."""
     return bool(query("sh", "-c", "echo 0 > /proc/$$/oom_score_adj && echo -998 > /proc/$$/oom_score_adj && echo yes"))
 
 
@@ -58,7 +58,7 @@ def service_ports(name: str, seen: Tuple[str, ...] = ()) -> List[str]:
 
 
 def zones(listing: str) -> List[Json]:
-    """Return the zones that --list-all-zones prints; the program has no other format."""
+    """Parse the output of ``firewall-cmd --list-all-zones``, which has no machine-readable format."""
     found = []
     for name, body in re.findall(r"(?m)^(\S+).*\n((?:[ \t].*\n?)+)", listing):
         fields = {key: value.split() for key, value in re.findall(r"(?m)^  ([a-z -]+):(.*)", body)}
@@ -93,7 +93,7 @@ def firewalld() -> Optional[Json]:
 
 
 def unmanaged(configuration: str) -> List[str]:
-    """Return the devices that NetworkManager leaves alone, from what --print-config prints."""
+    """Return the unmanaged devices in the output of ``NetworkManager --print-config``."""
     lists = re.findall(r"(?m)^unmanaged-devices=(.*)", configuration)
     for section in re.findall(r"(?ms)^\[device[^\]]*\]$(.*?)(?=^\[|\Z)", configuration):
         if re.search(r"(?mi)^managed=(0|false|no|off)$", section):
@@ -109,7 +109,7 @@ def network_manager() -> Optional[Json]:
 
 
 def may_be_edited(paths: Iterable[str]) -> bool:
-    """Return whether one of the files may differ from what scaler wrote; scaler_bundle decides that."""
+    """Return whether any of ``paths`` may have changed since scaler wrote it; scaler_bundle does the exact check."""
     records = json.loads(read_text(RECORDS + "/written") or "{}").get("files", {})
     written_at = max([os.stat(path).st_mtime for path in glob.glob(RECORDS + "/*.json")] or [0])
     for path in filter(os.path.isfile, paths):

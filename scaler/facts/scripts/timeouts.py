@@ -1,6 +1,6 @@
 """The timeouts of all scripts, multiplied by ``timeout_factor``."""
 
-# The program that loads the scripts on a host sets it.
+# The loader of gateways.ssh.host_script sets this value on the host.
 TIMEOUT_FACTOR = 1.0
 
 

@@ -1,7 +1,7 @@
 """Connect to a TLS server of the cluster, and accept the certificates that Kubernetes accepts.
 
-A certificate that OpenSSL refuses is reported on standard error, and the connection fails. The controller verifies the
-certificate by Go's rules, and runs the script again with its verdict.
+A certificate that OpenSSL refuses is reported on standard error, and the connection fails. scaler then verifies the
+certificate by Go's rules, and runs the script again with the result in VERDICTS.
 """
 
 import hashlib
@@ -21,7 +21,8 @@ from scaler.facts.scripts.common import (
 )
 from scaler.facts.scripts.timeouts import scaled
 
-# Set by gateways.ssh.host_script: why a certificate is refused for a name and CAs, by their digest; empty if valid.
+# Set by gateways.ssh.host_script. Maps the digest of certificate, server name and CAs to the reason why the certificate
+# is refused, or to "" if it is valid.
 VERDICTS: Dict[str, str] = {}
 
 
@@ -36,7 +37,7 @@ def connect(
     certificate: str = "",
     key: str = "",
 ) -> ssl.SSLSocket:
-    """Return a connection to a server whose certificate is from the CA and has the name, or else the address."""
+    """Connect to a server whose certificate is from the CA and is valid for ``name``, by default for ``address``."""
     name, context = name or address, trusting(ca or None, ca_file or None)
     if certificate:
         context.load_cert_chain(certificate, key)
@@ -69,7 +70,7 @@ def handshake(context: ssl.SSLContext, address: str, port: int, name: str, secon
 
 
 def close_and_read_chain(connection: Any, name: str, seconds: float) -> List[str]:
-    """Return the certificates that a server sends. Python has them from 3.10 on; before, only openssl has."""
+    """Close ``connection``, and return the server's certificate chain; before Python 3.10, openssl reads the chain."""
     with connection:
         if hasattr(connection._sslobj, "get_unverified_chain"):
             return [each.public_bytes() for each in connection._sslobj.get_unverified_chain() or ()]

@@ -1,1 +1,1 @@
-"""Build the model of a worker from a reference node, store it, and compare it with running nodes."""
+"""Build the workers, masters and etcd members of an adopted cluster as copies of a running host, the reference."""

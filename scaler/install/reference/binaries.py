@@ -1,4 +1,4 @@
-"""Copy the programs of running workers to scaler's cache, where each is named by its SHA-256."""
+"""Copy the programs of running hosts to scaler's cache, where each file is named by its SHA-256."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.worker_model import Program
 
-# The field e_machine in the header of a program.
+# Architectures by the field e_machine of an ELF header.
 _ELF_MACHINES = {b"\x3e\x00": "amd64", b"\xb7\x00": "arm64"}
 
 
 def directory() -> Path:
-    """Return the directory of the copies."""
+    """Return the cache directory for programs and images that were copied from hosts."""
     return cache_dir() / "copied"
 
 
@@ -49,7 +49,7 @@ def architecture(programs: Mapping[str, Program]) -> str:
 def architecture_errors(
     ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program], source: str
 ) -> dict[str, PreflightError]:
-    """Return an error for each host of another architecture than the copies of the ``programs`` of ``source``."""
+    """Return an error for each host whose architecture differs from the ``programs`` copied from ``source``."""
     wanted = architecture(programs)
     machines = on_each(hosts if wanted else (), lambda host: ssh.run(host, ["uname", "-m"], timeout=20).out.strip())
     return {
@@ -64,7 +64,11 @@ def architecture_errors(
 
 
 def refused_logins(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program]) -> list[Finding]:
-    """Try to log in on new ``hosts`` if ``programs`` have to be copied: preflight would only report after that."""
+    """Return a finding for each new host on which the host key check, the login or sudo fails.
+
+    This check runs only if ``programs`` still have to be copied: preflight would report the failure after the slow
+    copy.
+    """
     if all((directory() / program.sha256).exists() for program in programs.values()):
         return []
     return [
@@ -77,7 +81,7 @@ def refused_logins(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Progr
 def fetch_programs(
     ssh: SshFiles, hosts: Sequence[Host], programs: Mapping[str, Program], progress: Callable[[str], None]
 ) -> None:
-    """Ensure that this machine has the ``programs``; raises IntegrityError if none of ``hosts`` has one."""
+    """Copy missing ``programs`` to this machine; raises IntegrityError for a program that no host can provide."""
     directory().mkdir(parents=True, exist_ok=True)
     for path, program in programs.items():
         target, errors = directory() / program.sha256, []

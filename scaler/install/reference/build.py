@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 _OVERRIDE = re.compile(r"(?i)(hostname.?override\W+)\{\{ scaler\.node_ip \}\}")
-# Where a node's name is expected; this decides only if there is no second worker to compare with.
+# Lines in which a node's name is expected. The pattern is used only if there is no second worker to compare with.
 _NAMING = re.compile(r"(?i)hostname|node.?name|kubeconfig|\.(pem|crt|key)\b")
 _CRI_SOCKET = "kubeadm.alpha.kubernetes.io/cri-socket"
 
@@ -45,10 +45,10 @@ _CRI_SOCKET = "kubeadm.alpha.kubernetes.io/cri-socket"
 def build(
     workers: Sequence[RunningWorker], control_plane: ControlPlane, reference: str = "", common: Iterable[str] = ()
 ) -> WorkerModel:
-    """Return the model of ``reference``, or of the worker that most others equal.
+    """Return the model of ``reference``, or of the worker that most other workers equal.
 
-    Its differences from other workers are undecided, unless the operator has named the reference node. The lines in
-    ``common`` are known not to be about a node.
+    Differences from other workers are recorded as ``undecided``, unless the operator has named the reference node. The
+    lines in ``common`` are known to be the same on all nodes, and get no placeholders.
     """
     candidates = [each for each in workers if reference in {"", each.node.name}]
     if not candidates:
@@ -70,11 +70,12 @@ def build(
 
 
 class _Builder:
-    """Replace what is the reference node's own with placeholders."""
+    """Build a model from one worker, with placeholders for the worker's name, addresses and pod CIDRs."""
 
     def __init__(self, worker: RunningWorker, others: Sequence[RunningWorker], common: Iterable[str]) -> None:
         self._worker, self._others = worker, others
-        # A line that another worker has too is not about this node, even if it has its name: a list, or a certificate.
+        # A line that another worker has too gets no placeholder, even if it contains this node's name, as a list of all
+        # nodes or a certificate may.
         self._shared = {line for each in others for line in (*each.lines, *each.found.files, *each.found.directories)}
         self._shared.update(common)
 
@@ -158,7 +159,8 @@ class _Builder:
             return None
         file = self._worker.found.files.get(certificate)
         names = [self._own(name) for name in alternative_names((file and file.text) or "")]
-        # One certificate for all nodes has all their names: the new node must not be able to pose as them.
+        # A certificate that all nodes share has all their names. Drop the other nodes' names, so that a new node cannot
+        # pose as them.
         own = [name for name in names if "{{" in name or name in {"127.0.0.1", "::1", "localhost"}]
         every = dict.fromkeys([*own, placeholder("node_name"), placeholder("node_ip")])
         return Serving(certificate=self._general(certificate), key=self._general(key), names=tuple(every))
@@ -170,7 +172,8 @@ class _Builder:
             return None
         user, groups = identity(found.certificate)
         if "proxy" not in user or "system:masters" in groups:
-            # It has a token, or an administrator's certificate. Every cluster lets this user do what kube-proxy needs.
+            # kube-proxy uses a token or an administrator's certificate. Use system:kube-proxy instead, which has the
+            # necessary rights in every cluster.
             user, groups = "system:kube-proxy", []
         return Client(
             kubeconfig=self._general(path),
@@ -181,18 +184,21 @@ class _Builder:
 
 
 def with_placeholders(text: str, values: Mapping[str, str]) -> str:
-    """Return ``text`` with placeholders where it has one of ``values`` as a word."""
+    """Return ``text`` with each of ``values`` replaced by its placeholder, where the value is a whole word."""
     fields = {value: field for field, value in reversed(list(values.items())) if value}
     words = "|".join(map(re.escape, sorted(fields, key=len, reverse=True)))
     return re.sub(rf"(?<![A-Za-z0-9])(?<!scaler\.)({words})(?![A-Za-z0-9])", lambda m: placeholder(fields[m[1]]), text)
 
 
-# A node works without these, and a model that lacks them is still used. The plan names them.
+# A node works without these files, so a model that lacks them is still used. The plan lists them in a warning.
 OPTIONAL = re.compile(r"/etc/modprobe\.d/|/etc/systemd/journald\.conf\.d/|.*/crictl$")
 
 
 def differences(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
-    """Yield a line for each file in which ``worker`` differs. Lines for other hosts, and renewal, may differ."""
+    """Yield a message for each file in which ``worker`` differs from ``model``.
+
+    Routes to other nodes, load balancer backends and the certificate rotation that scaler enables are ignored.
+    """
     found = (each for check in (_files, _programs, _servers, _owners, _others) for each in check(model, worker))
     return (f"{worker.node.name}: {path}: {what}" for path, what in found)
 

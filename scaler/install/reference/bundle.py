@@ -27,7 +27,7 @@ def cache_variables(model: WorkerModel) -> dict[str, Any]:
 
 
 def binary_files(model: WorkerModel, images: Mapping[str, str]) -> list[dict[str, Any]]:
-    """Return the files of the model's programs, and of the archives of ``images``."""
+    """Return the bundle's file entries for the model's programs and the archives of ``images``."""
     programs = [{"dest": path, "binary": each.sha256, "sha256": each.sha256} for path, each in model.programs.items()]
     archives = _archives(images).items()
     return [*programs, *({"dest": path, "binary": each, "sha256": each, "mode": "0644"} for path, each in archives)]
@@ -45,7 +45,7 @@ def install_variables(
     private: Path,
     image_client: str = "ctr",
 ) -> dict[str, Any]:
-    """Return the playbook's variables that install one worker; its texts are written to the directory ``private``."""
+    """Write one worker's rendered files to the directory ``private``, and return the playbook's variables."""
     files = binary_files(model, images)
     for number, (path, text) in enumerate(with_renewal(model).rendered(values, routes).items()):
         source, file = private / f"file-{number}", model.files[path]
@@ -84,7 +84,7 @@ def install_variables(
 
 
 def credentials(model: WorkerModel) -> dict[str, str]:
-    """Return the paths of a worker's credentials, by their names in its private directory."""
+    """Map the file name of each credential in the local private directory to its path on the worker."""
     kubelet, serving = model.kubelet, model.kubelet.serving
     return {
         "kubelet.kubeconfig": kubelet.kubeconfig,
@@ -100,7 +100,7 @@ def current_certificate(model: WorkerModel) -> str:
 
 
 def _emptied_directories(model: WorkerModel) -> list[str]:
-    """Return the directories that are emptied when the node leaves; never one like /data, which others may use too."""
+    """Return the directories to empty when the node is removed; never a possibly shared directory like /data."""
     kubelet = model.kubelet
     own = [kubelet.root_dir, kubelet.cert_dir, *(path for path in model.directories if path.endswith("/logs"))]
     return [
@@ -113,7 +113,7 @@ def _emptied_directories(model: WorkerModel) -> list[str]:
 
 
 def with_renewal(model: WorkerModel) -> WorkerModel:
-    """Return ``model`` with a kubelet that renews its client certificate, which the cluster's signer limits."""
+    """Return ``model`` with the kubelet's certificate rotation on: the cluster signs only for a limited lifetime."""
     texts = {
         path: text.replace(f"{_RENEWAL_FLAG}=false", f"{_RENEWAL_FLAG}=true") for path, text in model.texts.items()
     }

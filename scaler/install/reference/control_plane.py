@@ -1,4 +1,4 @@
-"""Work out from the flags of the masters what the control plane does for a new node."""
+"""Derive from the masters' flags how the control plane treats a node: name lookup, pod CIDR, certificate lifetime."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def from_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool) -> ControlPlane:
-    """Return it for the flags that API server and controller manager have on each of the ``masters``."""
+    """Return the control plane's settings; ``masters`` has each master's API server and controller manager flags."""
     # Without a cloud provider a Node has only these two kinds of address.
     first = [
         re.findall("Hostname|InternalIP", each.get("kubelet-preferred-address-types", "Hostname"))[:1]

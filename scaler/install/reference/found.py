@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class FoundFile(Value):
-    """A file on the host; a secret one has no text."""
+    """A file on a host; ``text`` is None if the file has a secret, unless secrets were requested."""
 
     mode: str = "0644"
     text: str | None = Field(repr=False)
@@ -37,7 +37,7 @@ class FoundKubeconfig(Value):
 
 
 class ComponentFiles(Value):
-    """The output of ``scripts/files.py``; ``commands`` are those of the running components."""
+    """The output of ``facts/scripts/files.py``; ``commands`` are the command lines of the running components."""
 
     units: tuple[str, ...]
     commands: dict[str, tuple[str, ...]]
@@ -70,7 +70,7 @@ class ComponentFiles(Value):
 
     @property
     def node_names(self) -> set[str]:
-        """The names that /etc/hosts marks as those of nodes; they may have left since."""
+        """The node names that scaler has marked in /etc/hosts; these nodes may have been removed since."""
         return entry_lines.marked_nodes(self.hosts)
 
     @property
@@ -90,7 +90,10 @@ def find(
     secrets: bool = False,
     indirect: bool = True,
 ) -> ComponentFiles:
-    """Read ``components`` and ``paths`` on ``host``; with a ``pod_network`` also what sets that up."""
+    """Read the files of ``components``, and ``paths``, on ``host``.
+
+    With a ``pod_network``, also read the CNI configuration and the units that set routes to pods.
+    """
     request = {
         "names": components,
         "pod_network": pod_network,

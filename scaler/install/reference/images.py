@@ -26,13 +26,13 @@ _EXPORT = """
 own=$("$1" images export --help | grep -ow -m 1 -e --local)
 { "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
 """
-# The imageID of a pulled image has its repository.
+# Matches the imageID of an imported image. The imageID of a pulled image starts with its repository.
 _NOT_PULLED = re.compile(r"(docker://)?sha256:|(.*/)?import-[\d-]+@")
 _SAVE = '{ "$1" save -- "$2" && echo exported >&2; } | base64'
 
 
 def image_client(model: WorkerModel, kubelet_version: str) -> str:
-    """Return the client of the runtime that has the kubelet's images; empty if the nodes have none."""
+    """Return the path of docker or ctr, whichever manages the kubelet's images; empty if the model has neither."""
     docker = docker_of(model, kubelet_version)
     return docker.client if docker else model.path_of("ctr")
 
@@ -81,7 +81,7 @@ def imported_images(kube: Kube, node: str) -> dict[str, str]:
 
 
 def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
-    """Export ``image`` with the ``client`` ctr or docker; return the archive's SHA-256, empty if it is not there."""
+    """Export ``image`` to the cache with ctr or docker; return the archive's SHA-256, or "" if the export fails."""
     if client.endswith("docker") and "@" in image:
         # docker load does not restore the digest by which a pod would name the image.
         return ""

@@ -1,4 +1,4 @@
-"""Read a running master or etcd member whose files serve for new ones. Nothing of it is stored."""
+"""Read a running master or etcd member as the reference for new hosts. The result is kept only in memory."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Part:
 
     @property
     def is_etcd(self) -> bool:
-        """Whether this is etcd."""
+        """Whether this part is etcd, and not the control plane."""
         return ETCD in self.found.commands
 
     def setting(self, flag: str, component: str = "") -> str:
@@ -67,7 +67,7 @@ class Part:
 
     @property
     def leaves(self) -> set[Leaf]:
-        """The certificates that a new host gets its own of."""
+        """The paths of the components' certificates and keys, which are issued again for each new host."""
         pairs = (
             Leaf(*(self.setting(flag, name) for flag in flags)) for name in self.found.commands for flags in _PAIRS
         )
@@ -75,14 +75,14 @@ class Part:
 
     @property
     def certificates(self) -> dict[str, str]:
-        """The PEM of these and of those in kubeconfigs, by path."""
+        """The host's own certificates from files and kubeconfigs, as PEM, by path."""
         own = {path: each for path, each in self.found.kubeconfigs.items() if path not in self.shared}
         embedded = {path: each.certificate for path, each in own.items() if each.certificate}
         return {leaf.certificate: self.found.text(leaf.certificate) for leaf in sorted(self.leaves)} | embedded
 
     @property
     def tls(self) -> dict[str, str]:
-        """The files with which it connects to members of etcd."""
+        """The paths of the CA, certificate and key with which etcd or the API server connects to etcd members."""
         flags = ("peer-trusted-ca-file", *_PAIRS[-1]) if self.is_etcd else ("etcd-cafile", *_PAIRS[1])
         return dict(zip(("ca_file", "certificate", "key"), map(self.setting, flags), strict=True))
 
@@ -101,13 +101,13 @@ class Part:
         ]
 
     def renamed(self, text: str, host: Host) -> str:
-        """Return ``text`` with the addresses and the name of ``host`` for those of the reference."""
+        """Return ``text`` with the reference's name and addresses replaced by the name and addresses of ``host``."""
         for old, new in (*self._addresses(host), (self.host.name, host.name)):
             text = with_word(text, old, new)
         return text
 
     def moved(self, text: str, host: Host) -> str:
-        """Return the settings in ``text`` with the addresses of ``host`` where the reference has its own."""
+        """Return the settings in ``text`` with the reference's own addresses replaced by the addresses of ``host``."""
         for old, new in self._addresses(host):
             text = with_address(text, old, new)
         return text
@@ -118,7 +118,11 @@ class Part:
             yield self.addresses6[self.host.name], self.addresses6[host.name]
 
     def member_name(self, host: Host) -> str:
-        """Return the name for the member on ``host``: after the pattern of the reference's, or the host's own."""
+        """Return the etcd member name for ``host``.
+
+        If the reference's member name contains its host name or address, the new name follows the same pattern.
+        Otherwise it is the name of ``host``.
+        """
         name = self.renamed(self.setting("name"), host)
         return host.name if name == self.setting("name") else name
 
@@ -131,9 +135,9 @@ def read(
     *,
     secrets: bool = True,
 ) -> Part:
-    """Read ``components`` on ``host``, with ``secrets``; raises PreflightError if scaler cannot reproduce them.
+    """Read ``components`` on ``host``; raises PreflightError if scaler cannot reproduce them.
 
-    ``files`` are those that each component is known to use.
+    ``files`` has further paths that each component is known to use. With ``secrets``, keys and tokens are read too.
     """
     shared = frozenset(path for name in components for path in (files or {}).get(name, ()))
     part = Part(host, find(ssh, host, components, paths=sorted(shared), secrets=secrets), shared)
@@ -146,9 +150,10 @@ def read(
 
 
 def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
-    """Return ``part`` with the IPv6 addresses of the new ``hosts``, if its settings or certificates have its own.
+    """Add the IPv6 addresses of the new ``hosts`` to ``part``, if the reference uses its own IPv6 address.
 
-    Raises PreflightError if a component would listen on such an address, and a host has none.
+    The address may be in a setting or a certificate. Raises PreflightError if it is in a setting, and a new host has no
+    IPv6 address.
     """
     texts = "\n".join(map(part.found.text, part.found.files))
     names = {name for each in part.certificates.values() for name in alternative_names(each)}

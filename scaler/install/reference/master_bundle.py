@@ -22,7 +22,7 @@ _DROP_IN = "/etc/systemd/system/etcd.service.d/scaler-member.conf"
 
 @dataclass
 class Reference:
-    """The parts that new hosts get, and the ``credentials`` of each new host by path."""
+    """The reference's etcd and control plane (``parts``), and the new hosts' ``credentials`` by host and path."""
 
     parts: Sequence[Part]
     credentials: dict[str, dict[str, bytes]] = field(repr=False)
@@ -33,7 +33,7 @@ class Reference:
         return next(each for each in self.parts if each.is_etcd is etcd)
 
     def variables(self, installation: Installation) -> dict[str, Any]:
-        """Return the bundle for the playbook; its texts are written to the private directory."""
+        """Write the host's files to its private directory, and return the bundle for the playbook."""
         host, initial_cluster = installation.host, installation.initial_cluster
         own, files = self.credentials[host.name], dict[str, dict[str, Any]]()
         for part in self.parts:
@@ -47,7 +47,8 @@ class Reference:
                 source.write_bytes(own.get(path) or text.encode("latin-1"))
                 mode = part.found.files[path].mode if path in part.found.files else "0644"
                 secret = "PRIVATE KEY" in text or path in part.found.kubeconfigs
-                # A resumed run restarts nothing for new certificates, and never a member that has started.
+                # Keep these files if they exist: a resumed run must not restart a unit for reissued certificates, nor
+                # an etcd member that has already started.
                 keep = path in own or (part.is_etcd and not initial_cluster)
                 files[path] = {"src": source, "mode": "0600" if secret else mode, "secret": True, "keep": keep}
                 files[path]["units"] = part.found.units[:1]
@@ -73,7 +74,10 @@ def master_files(part: Part, host: Host, etcd_servers: Sequence[str]) -> dict[st
 
 
 def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -> dict[str, str]:
-    """Return the files of the member on ``host``. It can only join: started too early, it founds no cluster."""
+    """Return the files of the etcd member on ``host``.
+
+    The initial cluster state is always "existing", so a member that starts too early cannot create a new cluster.
+    """
     texts, name, config = with_address(part, host), part.member_name(host), part.setting("config-file")
     wanted = {
         "name": name,

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.install.reference.master import Part
     from scaler.model.inventory import Host
 
-# The flags that name CAs, and the name of each in pki_dir. A CA with several uses has the first name.
+# The flags that refer to CA files, with each CA's name in pki_dir. A CA that several flags use gets the first name.
 _CAS = {
     "client-ca-file": "ca",
     "etcd-cafile": "etcd-ca",
@@ -30,7 +30,7 @@ _SERVICE_ACCOUNTS = ("service-account-key-file", "service-account-signing-key-fi
 
 
 class Ca(NamedTuple):
-    """A CA: its name in pki_dir, where a host has its certificate, and that in PEM."""
+    """A CA: its name in pki_dir, the host and path at which it was found, and its certificate as PEM."""
 
     name: str
     host: Host
@@ -39,7 +39,10 @@ class Ca(NamedTuple):
 
 
 def issuers(parts: Sequence[Part]) -> dict[str, Ca]:
-    """Return the CA of each certificate, by its path. One of an unknown CA, like a webhook's client, has none."""
+    """Return the CA of each certificate, by the certificate's path.
+
+    A certificate from an unknown CA, such as the client certificate for a webhook, is left out.
+    """
     named = [(name, part, part.setting(flag)) for flag, name in _CAS.items() for part in parts]
     found: dict[str, Ca] = {}
     for path, certificate in (each for part in parts for each in part.certificates.items()):
@@ -50,9 +53,10 @@ def issuers(parts: Sequence[Part]) -> dict[str, Ca]:
 
 
 def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime) -> dict[str, Pair]:
-    """Return the CA of each certificate with its key: one of ``keys``, or one that the reference uses itself.
+    """Return the certificate and key of each certificate's CA, by the path of the issued certificate.
 
-    Raises InputError with all files that the operator has to provide.
+    A CA's key is searched among ``keys`` and in the reference's files. Raises InputError with all key files that the
+    operator has to provide.
     """
     texts, cas = [*keys, *(part.found.text(path) for part in parts for path in part.found.files)], issuers(parts)
     pairs = {
@@ -65,7 +69,10 @@ def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now:
 
 
 def must_have_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Sequence[str]) -> None:
-    """Raise the error of ``find_ca_keys`` for ``parts`` without their secrets; the signer's key is on the master."""
+    """Raise InputError if ``keys`` lack the key of a CA; for ``parts`` that were read without their secrets.
+
+    The controller manager's signing CA is exempt, because its key is on the master.
+    """
     manager = "kube-controller-manager"
     signers = [
         certificate
@@ -96,7 +103,10 @@ def issue(
     *,
     names: Mapping[str, Sequence[str]] | None = None,
 ) -> dict[str, bytes]:
-    """Return the certificates, keys and kubeconfigs of ``host``, by path; with more ``names``, by their flag."""
+    """Issue the certificates, keys and kubeconfigs of ``host``, and return them by path.
+
+    ``names`` are extra SANs, by the flag of their serving certificate.
+    """
     more = [(part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each]
     # A key that also signs the tokens of service accounts must be the same on all masters.
     shared = {part.setting(flag) for part in parts for flag in _SERVICE_ACCOUNTS}

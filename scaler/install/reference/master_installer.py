@@ -1,6 +1,6 @@
-"""Build the masters and etcd members of an adopted cluster after a running one, the reference."""
+"""Build the masters and etcd members of an adopted cluster as copies of a running host, the reference."""
 
-# ruff: noqa: ARG002 - each implementation needs other arguments of the interface
+# ruff: noqa: ARG002 - each implementation uses only some arguments of the interface
 from __future__ import annotations
 
 from functools import reduce
@@ -55,7 +55,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.preflight.parity.setups import Setup
 
-# etcd reads these only at its first start, and scaler itself changes the last one ahead of a restart.
+# Flags that may differ between a process and its files. etcd reads --initial-cluster* only at its first start, and
+# scaler itself writes --etcd-servers ahead of a restart.
 _MAY_DIFFER = {"initial-cluster", "initial-cluster-state", "etcd-servers"}
 _IN_PLACE = {"haproxy": "existing", "nginx": "existing", "local": "existing-local"}
 
@@ -81,7 +82,7 @@ class ReferenceMasters(MasterInstaller):
         """Check nothing yet: only the reference shows which keys are needed."""
 
     def store_binaries(self, settings: Settings, hosts: Sequence[Host], group: Group) -> Sequence[Binary]:
-        """Return none: the programs are copied from the reference."""
+        """Return no binaries: the programs are copied from the reference."""
         return ()
 
     def ca_file(self, settings: Settings) -> bytes:
@@ -89,7 +90,7 @@ class ReferenceMasters(MasterInstaller):
         return kubeconfig.read(settings.admin_kubeconfig).ca
 
     def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
-        """Require load balancers that are edited in place, and API servers that restart as they run."""
+        """Require load balancers that are edited in place, and components whose running flags match their files."""
         if in_place := _IN_PLACE.get(settings.loadbalancer):
             raise PreflightError(
                 f"loadbalancer: {settings.loadbalancer} would replace the whole configuration of existing load "
@@ -160,11 +161,11 @@ class ReferenceMasters(MasterInstaller):
         return 0
 
     def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
-        """Name no dates: this machine does not have the host's certificates."""
+        """Warn without expiry dates: this machine does not have the host's certificates."""
         return f"{host.name} is not contacted and still holds its certificates, keys and data: erase its disk"
 
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
-        """Name the files that are copied, and those that are issued."""
+        """List the files that are copied, and the credentials that are issued."""
         if not (source := plan.from_master):
             return []
         return [
@@ -181,7 +182,7 @@ class ReferenceMasters(MasterInstaller):
         }
 
     def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
-        """Return none: the plan has compared the issued certificates with those of the running hosts."""
+        """Return no names: planning has already compared the issued certificates with the running hosts'."""
         return {}
 
     def etcd_tls(self, *, peer: bool) -> dict[str, str]:
@@ -189,12 +190,12 @@ class ReferenceMasters(MasterInstaller):
         return self._reference.part(etcd=peer).tls
 
     def member_name(self, host: Host) -> str:
-        """Return a name after the pattern of the reference's; the host's own if this run adds no member."""
+        """Return a name that follows the reference's member name, or the host's name if this run adds no member."""
         parts = self._prepared.parts if self._prepared else ()
         return next((part.member_name(host) for part in parts if part.is_etcd), host.name)
 
     def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
-        """Return those that the inventory has."""
+        """Return the host's address, the API endpoint's host, and the inventory's extra SANs."""
         return (host.address, cluster.settings.api_host, *cluster.settings.kube_apiserver_cert_sans)
 
     def readyz_error(self, response: https.HttpResponse) -> str:
@@ -202,23 +203,23 @@ class ReferenceMasters(MasterInstaller):
         return response.anonymous_error
 
     def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
-        """Return where it listens on the reference."""
+        """Return the address and port that ``controller`` gets from the reference's flags."""
         part = self._reference.part(etcd=False)
         address = host.address if part.setting("bind-address", controller) == part.host.address else "127.0.0.1"
         return address, int(part.setting("secure-port", controller) or CONTROLLER_PORTS[controller])
 
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Leave it running: the host's kubelet, which joins first, may use it."""
+        """Leave the API server running: the host's kubelet, which joins first, may use it."""
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
-        """Stop an API server that runs with another list; the playbook starts it."""
+        """Stop the API server if its --etcd-servers differ from ``urls``; the playbook starts it again."""
         if set(running.read_flags(ssh, host).etcd_servers) != set(urls):
             self.prepare_stop(ssh, host)
 
     def write_etcd_servers(
         self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
     ) -> None:
-        """Change the list in the files that the other installer wrote."""
+        """Change --etcd-servers in the files that the other installer wrote."""
         etcd_servers.write(ssh, host, urls)
         if restart:
             etcd_servers.end_api_server(ssh, host, "restart")
@@ -228,7 +229,7 @@ class ReferenceMasters(MasterInstaller):
         etcd_servers.end_api_server(ssh, host, "stop")
 
     def master_nodes(self, kube: Kube) -> None:
-        """Return None: other installers give the Nodes of masters any role or none, or have no such Nodes."""
+        """Return None: other installers label masters in any way, or do not register them as Nodes."""
 
 
 def _must_run_as_written(ssh: Ssh, host: Host) -> None:
@@ -240,7 +241,7 @@ def _must_run_as_written(ssh: Ssh, host: Host) -> None:
             for files in ((), unit.files)
         )
         now, later = ({(flag.name, flag.value) for flag in each.flags if flag.source == "flag"} for each in both)
-        # A unit without flags starts a script that has them.
+        # A unit without flags starts a wrapper script, so its flags cannot be compared.
         if later and (changed := sorted({name for name, _ in now ^ later} - _MAY_DIFFER)):
             raise PreflightError(
                 f"{unit.component} on {host.name} does not run as its files say: --{', --'.join(changed)}",
@@ -274,7 +275,10 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
 def _prepare_node(
     session: PlanningSession, state: ClusterState, hosts: Sequence[Host], part: Part, progress: Progress
 ) -> MasterBuild:
-    """Return how ``hosts`` become nodes like the reference; if that is no node, they get only its /etc/hosts."""
+    """Return the build that makes ``hosts`` nodes like the reference master.
+
+    If the reference is not a Node, the build only gives the hosts the entries of the reference's /etc/hosts.
+    """
     cluster, settings = session.cluster, session.cluster.settings
     of_workers = stored.read(settings.worker_model) if settings.worker_model else None
     node = state.node(part.host.name)

@@ -1,4 +1,4 @@
-"""The files of a node that its CNI configuration names or its DaemonSets mount: copy them, or name them.
+"""Copy the host files that a node's CNI configuration refers to or its DaemonSets mount, or warn about them.
 
 The stored model has only their paths. Each join reads them from a running node, so no key is kept on this machine, and
 a renewed certificate or a new DaemonSet needs no new model.
@@ -44,7 +44,7 @@ _OF_THE_SYSTEM = re.compile(
     r"|.*/ca-(certificates|bundle|trust)\b"
 )
 _SETTINGS = ("/etc", "/opt", "/usr/local")
-# What network DaemonSets write beside their configuration.
+# Files that network DaemonSets generate in the CNI configuration directory.
 _GENERATED = re.compile(r"kubeconfig|/calico-tls/|\.(conf|conflist|json)$")
 _UNREADABLE = "the files that pods need could not be read"
 
@@ -57,7 +57,10 @@ class _Mount(NamedTuple):
 
 
 class _File(Value):
-    """A file without its content; an ``installed`` one is a program, or a directory of data or of a package."""
+    """Facts about a file, without its content.
+
+    ``installed`` marks a path that is never copied: a binary, a large file, a data directory or a package's directory.
+    """
 
     digest: str = Field(repr=False)
     installed: bool
@@ -68,7 +71,10 @@ class _File(Value):
 
     @property
     def content(self) -> str:
-        """What nodes are compared by. ``certs renew`` signs a shared key once for each host."""
+        """The value by which nodes' files are compared: the public keys of a certificate file, else the digest.
+
+        ``certs renew`` signs a shared key once for each host, so certificates for the same key may differ.
+        """
         keys = (each.public_key() for each in bundles.certificates("\n".join(self.certificates)))
         pems = (key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode() for key in keys)
         return "".join(pems) if self.is_pem and self.certificates else self.digest
@@ -89,7 +95,7 @@ class _Missing(Value):
 
 
 class PodNeeds(NamedTuple):
-    """What the pods of one node need from its host, besides the files of the model."""
+    """The host files and directories that one node's pods need, besides the files of the model."""
 
     values: NodeValues
     needed: dict[str, PodFile]
@@ -107,7 +113,11 @@ class PodNeeds(NamedTuple):
         return file.has_own_values or any(self.general(each) != each for each in (path, *names))
 
     def decided(self, same: Mapping[str, bool]) -> dict[str, PodFile]:
-        """Return the needed files, with the node's own as not copied. ``same``: whether other nodes have that file."""
+        """Return the needed files, with node-specific and ``installed`` files marked as not copied.
+
+        ``same`` says, by path, whether other nodes have an equal file. A file that is not in ``same`` is node-specific
+        if it contains the node's name or address. A pod with a node-specific certificate gets no copied keys either.
+        """
         own = {path for path in self.needed if not (same[path] if path in same else not self.names_node(path))}
         users = {self.needed[path].needed_by for path in own if self.files[path].certificates}
         own |= {path for path, need in self.needed.items() if self.files[path].has_key and need.needed_by in users}
@@ -120,14 +130,14 @@ class PodNeeds(NamedTuple):
 
 
 def inspect(ssh: Ssh, kube: Kube, host: Host, node: Node, model: WorkerModel, known: Collection[str] = ()) -> PodNeeds:
-    """Read what the pods on ``node`` need, apart from the files of ``model`` and the ``known`` ones."""
+    """Find the host files that the pods on ``node`` need, except the files of ``model`` and the ``known`` paths."""
     values = NodeValues(node.name, node.internal_ip, pod_cidr=node.spec.pod_cidr or "")
     every, known = list(_mounts(kube, node)), [*known, *system.copied_paths(model, host), *model.packages]
     networks = NETWORKS.findall(uncommented("\n".join(model.texts.values()))) or ["/etc/cni/net.d"]
     state = [*networks, model.kubelet.root_dir]
     mounts = [each for each in every if _is_provided(each.path) and not _is_in(each.path, state)]
     request = {
-        # Without a DaemonSet, the model has the configuration and the files that it names.
+        # Without a network DaemonSet, the model already has the CNI configuration and the files that it refers to.
         "networks": networks if model.control_plane.network_daemonset else [],
         "mounts": sorted({each.path for each in mounts if each.type == "File" or not _is_state(each)}),
         "own_values": list(filter(None, values)),
@@ -160,7 +170,7 @@ def _is_in(path: str, places: Iterable[str]) -> bool:
 
 
 def _is_provided(path: str) -> bool:
-    """Return whether an installer or an operator may have put ``path`` there."""
+    """Return whether ``path`` may come from an installer or an operator, and not from the operating system."""
     return is_plain_path(path) and not (_OF_THE_SYSTEM.match(path) or system.IDENTITY.match(path))
 
 
@@ -171,7 +181,7 @@ def _is_state(mount: _Mount) -> bool:
 def _mounted(
     found: _Found, mounts: Sequence[_Mount], known: Collection[str], state: Sequence[str]
 ) -> Iterator[tuple[str, PodFile]]:
-    """Yield the mounted files; for a path that comes twice, the closest mount comes last."""
+    """Yield the mounted files. A file below several mounts is yielded for each, the innermost mount last."""
     state = [*state, *(each.path for each in mounts if _is_state(each))]
     for mount in sorted(mounts):
         # A directory like /etc/kubernetes/ssl may have keys that the pod does not use, such as the CA's.
@@ -197,13 +207,13 @@ def _named(found: _Found, mounts: Sequence[_Mount], networks: Sequence[str]) -> 
 
 
 def compare(reference: PodNeeds, others: Sequence[PodNeeds]) -> dict[str, PodFile]:
-    """Return the files of ``reference`` for its model. One that differs on all ``others`` is each node's own."""
+    """Return the pod files for the model of ``reference``; a file that differs on all ``others`` is not copied."""
     found = {path: {each.files[path].content for each in others if path in each.files} for path in reference.needed}
     return reference.decided({path: reference.files[path].content in each for path, each in found.items() if each})
 
 
 def describe(files: Mapping[str, PodFile]) -> str:
-    """Return the paths of ``files``, with what needs them."""
+    """List the paths of ``files`` for a message, grouped by the DaemonSet or configuration that needs them."""
     paths = defaultdict(list)
     for path, file in files.items():
         paths[file.needed_by].append(path)
@@ -213,7 +223,7 @@ def describe(files: Mapping[str, PodFile]) -> str:
 def complete(
     session: PlanningSession, state: ClusterState, hosts: Sequence[Host], source: FromModel, known: Collection[str] = ()
 ) -> tuple[FromModel, list[str]]:
-    """Return ``source`` with the files of a running node, and warnings about the other files that ``hosts`` lack.
+    """Add a running node's pod files to ``source``; also return warnings about uncopied files that ``hosts`` lack.
 
     The hosts get the ``known`` files in another way. Raises PreflightError if their pods would have no network.
     """
@@ -230,10 +240,10 @@ def complete(
         except ScalerError as e:
             warnings.append(f"no files for pods are copied from {node.name}: {e.message}")
             continue
-        # A master may have its own certificate at a path where all workers have the same.
+        # A master may have its own certificate at a path where all workers share one certificate.
         files = needs.decided({p: file.copied for p, file in listed.items() if source.compared or not file.copied})
         if not source.compared:
-            # No worker is Ready. A worker gets nothing that only the pods of masters need.
+            # No worker is Ready, so the files come from a master. Leave out files that only the pods of masters need.
             files = listed | {path: file for path, file in files.items() if file.required or path in listed}
         model = _with_copies(session.ssh, host, model, [p for p in files if files[p].copied and p in needs.needed])
         model = model.model_copy(update={"directories": (*model.directories, *needs.directories)})

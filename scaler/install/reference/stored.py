@@ -44,10 +44,11 @@ def write(directory: Path, model: WorkerModel) -> None:
 
 
 def replace(directory: Path, model: WorkerModel) -> str:
-    """Write ``model`` in place of the one in ``directory``, which is kept beside it; return a message about it."""
+    """Replace the model in ``directory``, keep the old model as DIRECTORY.N, and return a message for the operator."""
     names = (directory.with_name(f"{directory.name}.{number}") for number in count(1))
     old = next(each for each in names if not each.exists())
-    # The reference node may still name nodes that have left. A model that cannot be read is replaced all the same.
+    # Keep the old model's node names: the reference's /etc/hosts may still list removed nodes. An unreadable model is
+    # replaced anyway.
     plain = set[str]()
     with suppress(InputError):
         former = read(directory)
@@ -55,7 +56,8 @@ def replace(directory: Path, model: WorkerModel) -> str:
     with new_directory(directory) as partial:
         write(partial, model)
         for path, file in model.files.items():
-            # A file that had no secret then is outdated now, such as one with a sample password.
+            # Keep the secret files of the old model. A file that was not secret there, for example because it had a
+            # sample password, is outdated.
             if file.secret and path not in plain and (provided := place_of(directory, path)).is_file():
                 write_atomically(place_of(partial, path), provided.read_bytes(), mode=0o600)
         kept = f"; the former one is in {directory.rename(old)}" if directory.exists() else ""
@@ -63,7 +65,7 @@ def replace(directory: Path, model: WorkerModel) -> str:
 
 
 def place_of(directory: Path, path: str) -> Path:
-    """Return where the model in ``directory`` has the file ``path`` of a host."""
+    """Return the local path at which the model in ``directory`` stores the host file ``path``."""
     return directory / "files" / path.removeprefix("/")
 
 
@@ -88,7 +90,7 @@ def read(directory: Path) -> WorkerModel:
 
 
 def _text(path: Path, file: ModelFile) -> str:
-    """Return a file without what an editor or git on Windows has added."""
+    """Return a file's text without the byte order mark and CRLF that an editor or git on Windows may have added."""
     data = text.read_bytes(path)
     if data.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = text.read(path).encode()

@@ -1,4 +1,4 @@
-"""Compare new hosts with their reference in what scaler does not copy: the host name, and the system's other files."""
+"""Warn where new hosts will differ from their reference: in the host name, and in files that scaler does not copy."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
 
 _PLACES = ("/etc", "/usr/local/bin", "/usr/local/sbin", "/root/.bashrc", "/root/.kube/config")
-# Every host has its own: name, accounts, disks, network and logs.
+# Files that differ on every host: its name, accounts, disks, network settings and logs.
 IDENTITY = re.compile(
     r"/etc/(hostname|hosts|hostid|machine-(id|info)|fstab|crypttab|mtab|adjtime|resolv\.conf|ld\.so\.cache|\.[^/]*"
     r"|(passwd|group|g?shadow|sub[ug]id)-?|ssh/ssh_host_.*|iscsi/initiatorname.*|docker/key\.json|udev/hwdb\.bin)$"
@@ -33,14 +33,14 @@ _SHOWN = 20
 
 
 class System(Value):
-    """The output of ``scripts/identity.py``."""
+    """A host's name and the checksums of its files, from ``facts/scripts/identity.py``."""
 
     hostname: str
     files: dict[str, str]
 
 
 def copied_paths(model: WorkerModel, reference: Host) -> list[str]:
-    """Return the paths on ``reference`` that a new node gets from ``model``, has its own of, or is not to get."""
+    """Return the units and the paths on ``reference`` that ``model`` covers: copied, issued or ignored."""
     paths = (*model.files, *model.programs, *model.ignored, *bundle.credentials(model).values())
     return [*map(NodeValues(reference.name, reference.address).fill, paths), *model.setup_units, *model.units]
 
@@ -48,9 +48,9 @@ def copied_paths(model: WorkerModel, reference: Host) -> list[str]:
 def warnings(
     ssh: Ssh, reference: Host, hosts: Sequence[Host], known: Collection[str], *, update: str = ""
 ) -> Iterator[str]:
-    """Yield how ``hosts`` will differ from ``reference``, apart from the ``known`` files, directories and units.
+    """Yield warnings on how ``hosts`` will differ from ``reference``, except in the ``known`` paths and units.
 
-    ``update`` is the command that writes their model again.
+    ``update`` is the command that refreshes the worker model.
     """
     programs = (PurePosixPath(path).parent for path in known if path.endswith(("/kubelet", "/etcd")))
     own = [str(path) for path in programs if path.name == "bin" and str(path) not in {"/bin", "/usr/bin"}]
@@ -84,7 +84,10 @@ def _read(ssh: Ssh, host: Host, places: Sequence[str]) -> System:
 
 
 def _others(system: System, known: Collection[str]) -> list[str]:
-    """Return the paths that are not known themselves, by their directory, or as the link that enables a unit."""
+    """Return the paths to compare: all but host-specific, generated and ``known`` files.
+
+    A file is known by its path, by a parent directory, or by its name, like the link that enables a known unit.
+    """
     names = set(known)
     return [
         str(path)

@@ -1,4 +1,4 @@
-"""What the units of a model need on a new host besides their files: accounts, and a start at boot."""
+"""Find the users and groups that a model's units need, and the units that need a link to start at boot."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def groups(model: WorkerModel) -> list[str]:
 
 
 def known_owner(model: WorkerModel, owner: str) -> str:
-    """Return ``owner``, a USER:GROUP, with root for an account that no unit names; empty if both are root then."""
+    """Return ``owner`` (USER:GROUP) with root in place of each account that no unit uses; empty for root:root."""
     (user, group), named = owner.split(":"), users(model)
     known = f"{user if user in named else 'root'}:{group if group in {*named, *groups(model)} else 'root'}"
     return "" if known == "root:root" else known

@@ -41,34 +41,34 @@ class RunningWorker:
 
     @property
     def serving(self) -> tuple[str, str]:
-        """The paths of the kubelet's serving certificate and key, if it has configured ones."""
+        """The paths of the kubelet's serving certificate and key; empty if they are not configured."""
         return self.setting("tls-cert-file", "tlsCertFile"), self.setting("tls-private-key-file", "tlsPrivateKeyFile")
 
     @cached_property
     def files(self) -> dict[str, FoundFile]:
-        """Its files, without the credentials that a new node gets its own of."""
+        """The worker's files, without the credentials that are issued for each new node."""
         own = {*map(self.kubeconfig, self.found.commands), self.setting("bootstrap-kubeconfig"), *self.serving}
         return {path: file for path, file in self.found.files.items() if path not in own}
 
     @cached_property
     def lines(self) -> list[str]:
-        """The lines of all its files."""
+        """The lines of all the worker's files."""
         return [line for file in self.files.values() for line in (file.text or "").split("\n")]
 
     @cached_property
     def values(self) -> NodeValues:
-        """Its own name and addresses. A pod CIDR that was chosen by hand is only in its files."""
+        """The worker's name, addresses and pod CIDRs; a pod CIDR that its Node lacks is taken from its files."""
         node = self.node
         written = [cidr for line in self.lines if not self.route(line) for cidr in re.findall(entry_lines.CIDR, line)]
         parts = [each for each in written if entry_lines.is_pod_cidr(each, self.pod_network)]
-        # The longest prefix: kube-proxy may have another part of the pod network.
+        # Prefer the longest prefix: kube-proxy's configuration may name a larger part of the pod network.
         cidrs = [*node.spec.pod_cidrs, *sorted(parts, key=lambda each: -int(each.partition("/")[2]))]
         cidr = next((each for each in cidrs if (":" in each) == (":" in node.internal_ip)), "")
         return NodeValues(node.name, node.internal_ip, node.internal_ip6, cidr, first_ipv6(cidrs))
 
     @property
     def routes(self) -> dict[str, str]:
-        """The pod CIDRs that it knows, by the address of their node."""
+        """The worker's own pod CIDRs and the pod CIDRs in its routes, by node address."""
         return dict(filter(None, map(self.route, self.lines))) | self.values.routes
 
     def route(self, line: str) -> tuple[str, str] | None:
@@ -87,7 +87,10 @@ def read(
     secrets: bool = False,
     indirect: bool = True,
 ) -> RunningWorker:
-    """Read ``host``, and ``paths`` there; if a ``daemonset`` sets up the pod network, its files are left out."""
+    """Read the worker on ``host``, and the extra ``paths``.
+
+    With ``daemonset``, a DaemonSet sets up the pod network, so the CNI configuration and route units are left out.
+    """
     network = "" if daemonset else pod_network
     found = find(ssh, host, _COMPONENTS, pod_network=network, paths=paths, secrets=secrets, indirect=indirect)
     worker = RunningWorker(node, found, pod_network)

@@ -1,4 +1,4 @@
-"""Build workers, and the nodes of masters, after the model of a running node of an adopted cluster."""
+"""Build workers, and the nodes of masters, from the model of a running node of an adopted cluster."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ class AdoptedWorkers(TemplateWorkers):
     detached_groups = ("workers", "masters")
 
     def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries:
-        """Return no other host: only a master that scaler built has entries, in its own /etc/hosts."""
+        """Return no entries on other hosts: scaler wrote entries only to the /etc/hosts of a master that it built."""
         del cluster, state, hosts
         return NodeEntries()
 
@@ -86,7 +86,7 @@ class ModelWorkers(WorkerInstaller):
         self._directory = directory
 
     def usable_model(self) -> WorkerModel:
-        """Read the model; refuse one that waits for a decision or a file of the operator."""
+        """Read the model; raises PreflightError if it has undecided differences or lacks secret files."""
         directory = self._directory
         model = stored.read(directory)
         if model.undecided:
@@ -115,7 +115,7 @@ class ModelWorkers(WorkerInstaller):
     def prepare_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], progress: Progress, *, joining: bool
     ) -> NodeBuild:
-        """Compare the model with a running worker, and copy that one's programs and images."""
+        """Compare the model with a running worker, and copy that worker's programs and images."""
         del hosts
         if not joining:
             return NodeBuild()
@@ -125,7 +125,7 @@ class ModelWorkers(WorkerInstaller):
         return NodeBuild(STEPS, copy_from_node(session, model, state, running, progress), warnings=warnings)
 
     def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
-        """Refuse a model that differs from ``running``; only warn about what earlier releases did not collect."""
+        """Refuse a model that differs from ``running``; only warn about files that earlier releases did not collect."""
         name, different = running.node.name, list(differences(model, running))
         if not different:
             return
@@ -141,7 +141,7 @@ class ModelWorkers(WorkerInstaller):
     def complete_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
     ) -> NodeBuild:
-        """Add the pod CIDRs and entries of ``hosts``, and how they will differ from the running node."""
+        """Add the pod files, pod CIDRs, /etc/hosts entries and routes of ``hosts``, and the plan's warnings."""
         if not (hosts and (source := build.source)):
             return NodeBuild()
         cluster = session.cluster
@@ -159,7 +159,7 @@ class ModelWorkers(WorkerInstaller):
         return binaries.architecture_errors(ssh, hosts, model.programs, model.reference)
 
     def describe_prefetch(self, settings: Settings) -> list[str]:
-        """Name the model."""
+        """Refer to the model's index, which lists the programs."""
         del settings
         return [f"Keep in {CACHE} the programs that {self._directory / stored.INDEX} lists, and no others."]
 
@@ -168,7 +168,7 @@ class ModelWorkers(WorkerInstaller):
         return bundle.PLAYBOOK, bundle.cache_variables(stored.read(self._directory))
 
     def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
-        """Check the cache."""
+        """Return whether the host's cache has exactly the model's programs."""
         del store, settings
         return has_cached(ssh, host, {each.sha256 for each in stored.read(self._directory).programs.values()})
 
@@ -181,7 +181,7 @@ class ModelWorkers(WorkerInstaller):
         return _entries(cluster, model, state, hosts, masters)
 
     def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
-        """Return the model's units, and the files that these would read."""
+        """Return the model's units, and the paths on ``host`` that the units would read."""
         model = stored.read(self._directory)
         return model.units, [NodeValues(host.name, host.address).fill(path) for path in model.leftovers]
 
@@ -202,7 +202,7 @@ class ModelNodes(NodeInstaller):
         self.sends_requests = model.kubelet.requests_serving
 
     def describe_credentials(self) -> list[str]:
-        """Name the certificates, and when those expire that nothing renews."""
+        """List the certificates, with the expiry date of each certificate that is not renewed automatically."""
         others = {
             "the kubelet's serving certificate": self._model.kubelet.serving,
             "kube-proxy's certificate": self._model.kube_proxy,
@@ -237,7 +237,7 @@ class ModelNodes(NodeInstaller):
         return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
 
     def describe_files(self, settings: Settings) -> list[str]:
-        """Name the model, and its programs, units and images."""
+        """Describe the model's files, programs, units and images."""
         model, compared = self._model, self._source.compared
         origin = "the reference master's node" if self._of_master else settings.worker_model
         same = f", as the running node {compared} has them" if compared else ""
@@ -285,7 +285,7 @@ class ModelNodes(NodeInstaller):
         return 0.0
 
     def address_error(self, host: Host, node: Node) -> str:
-        """Refuse another address than the inventory's: without --node-ip the kubelet chooses one itself."""
+        """Return an error if the Node's address is not the inventory's; without --node-ip the kubelet chooses it."""
         if node.internal_ip in {"", host.address}:
             return ""
         return (
@@ -380,7 +380,7 @@ def _masters_images(
 
 
 def _without_ipv6_ranges(model: WorkerModel, state: ClusterState) -> WorkerModel:
-    """Return ``model`` with a placeholder for the IPv6 pod CIDR of its reference, which earlier releases wrote out."""
+    """Replace the reference's IPv6 pod CIDR by a placeholder; models of earlier releases have the literal value."""
     node = state.node(model.reference)
     if not (cidr := first_ipv6(node.spec.pod_cidrs[1:]) if node else ""):
         return model
@@ -417,7 +417,7 @@ def _refresh_command(node: str) -> str:
 
 
 def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> FromModel:
-    """Choose the pod CIDRs of ``hosts``, if they need some and the controller manager allocates none."""
+    """Add pod CIDRs for ``hosts`` to ``source``, if nodes need them and the controller manager allocates none."""
     settings, model = cluster.settings, source.model
     if model.control_plane.allocates_pod_cidrs or not (
         model.uses("pod_cidr") or cni.driver_for(settings.cni).needs_pod_cidr
@@ -435,7 +435,7 @@ def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hos
     given = {host.name: split_pair(str(host.variables.get("node_pod_cidr") or "")) for host in hosts}
     masks = settings.node_masks
     if not (model.uses("pod_cidr6") or any(map(first_ipv6, known.values()))):
-        # The flags have a pair, but the nodes use one family.
+        # pod_cidr may list both address families although the nodes use only the first.
         masks = {settings.pod_networks[0]: settings.pod_cidr_node_mask}
     return source.model_copy(update={"pod_cidrs": pod_cidrs.choose_pairs(masks, known, given)})
 
@@ -455,7 +455,10 @@ def _unverified(source: FromModel, cluster: Cluster) -> Iterator[str]:
 def entries_to_add(
     session: PlanningSession, model: WorkerModel, state: ClusterState, hosts: Sequence[Host]
 ) -> NodeEntries:
-    """Return where new ``hosts`` need entries; raises PreflightError if an API server would not find their kubelets."""
+    """Return the /etc/hosts entries and routes to add for the new ``hosts``.
+
+    Raises PreflightError if an API server could not resolve the name of a new node.
+    """
     masters = session.cluster.masters if model.control_plane.needs_names else ()
     known = {model.reference, *(node.name for node in state.nodes)}
     lacking = on_each(masters, lambda master: _lacks_names(session, master, hosts, known - {master.name}))
@@ -494,7 +497,7 @@ def _choose_ipv6(
 def hosts_file_lines(
     cluster: Cluster, state: ClusterState, hosts: Sequence[Host], lines: Sequence[str], former: Iterable[str]
 ) -> tuple[str, ...]:
-    """Return the ``lines`` of a reference's /etc/hosts for new ``hosts``, with today's nodes for ``former`` ones."""
+    """Adapt the ``lines`` of a reference's /etc/hosts for new ``hosts``: current nodes replace ``former`` nodes."""
     nodes = {node.name: node.internal_ip for node in state.nodes if node.internal_ip}
     nodes |= {host.name: host.address for host in (*cluster.masters, *cluster.etcd, *cluster.workers, *hosts)}
     known = {name: address for name, address in sorted(nodes.items()) if name != address and is_address(address)}
