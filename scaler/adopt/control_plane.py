@@ -15,7 +15,7 @@ from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.install.reference import master, master_credentials
-from scaler.install.reference.found import find
+from scaler.install.reference.component_files import find
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.summaries import host_list
 from scaler.pki.alike import key_of

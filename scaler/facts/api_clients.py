@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import API_SERVER_PORT
-from scaler.facts.credentials import OF_NODES, OF_OTHERS
+from scaler.facts.credentials import NODE_DIRECTORIES, OTHER_DIRECTORIES
 from scaler.gateways.ssh import host_script
 from scaler.model.api_clients import HostClients
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 SECONDS = 20.0
 # ~ is the home directory of any user.
-PLACES = (*OF_NODES, "/var/lib/kubelet/*config", "~/.kube", "~/*kubeconfig*", "~/*.conf", *OF_OTHERS)
+PLACES = (*NODE_DIRECTORIES, "/var/lib/kubelet/*config", "~/.kube", "~/*kubeconfig*", "~/*.conf", *OTHER_DIRECTORIES)
 
 
 def inspect(ssh: Ssh, host: Host, servers: Iterable[str], port: int = API_SERVER_PORT) -> HostClients:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
 
 # Files that installers leave for administrators. No unit refers to them.
-_OF_ADMINISTRATORS = (
+_ADMIN_FILES = (
     "/root/.kube/config",
     "/root/admin.kubeconfig",
     "/etc/kubernetes/admin.conf",
@@ -39,7 +39,7 @@ _OF_ADMINISTRATORS = (
 )
 # A file counts as replaced after a process started only if it is newer by this margin, which allows for clock
 # corrections.
-_LATER_SECONDS = 2.0
+_CLOCK_MARGIN_SECONDS = 2.0
 
 
 class _File(Value):
@@ -118,9 +118,11 @@ class HostCertificates(Value):
             return False
         # The kubelet rotates these certificate files itself. It also rewrites its kubeconfig, which contains the CA.
         managed = PurePosixPath(file.path).name.startswith(("kubelet-client-", "kubelet-server-"))
-        shown = {script.fingerprint(each.certificate) for each in self.services[name].served}
-        by_hand = leaf and not managed and entry.fingerprint not in shown and file.modified > started + _LATER_SECONDS
-        return by_hand or entry.fingerprint in self.renewed
+        served = {script.fingerprint(each.certificate) for each in self.services[name].served}
+        replaced_by_hand = (
+            leaf and not managed and entry.fingerprint not in served and file.modified > started + _CLOCK_MARGIN_SECONDS
+        )
+        return replaced_by_hand or entry.fingerprint in self.renewed
 
     def _served(self, stored: list[FoundCertificate]) -> Iterator[FoundCertificate]:
         """Yield the certificates that services present on their TLS ports.
@@ -160,10 +162,10 @@ def fingerprint(certificate: x509.Certificate) -> str:
     return certificate.fingerprint(hashes.SHA256()).hex()[:32]
 
 
-def _entry(host: str, what: str, parsed: x509.Certificate, used_by: tuple[str, ...]) -> ClusterCertificate:
+def _entry(host: str, location: str, parsed: x509.Certificate, used_by: tuple[str, ...]) -> ClusterCertificate:
     return ClusterCertificate(
         host=host,
-        what=what,
+        what=location,
         source="file",
         # An X.509 v1 certificate has no extension that marks a CA, so it counts as a CA only if it is self-issued.
         kind="ca" if is_ca(parsed) and (parsed.extensions or parsed.subject == parsed.issuer) else "leaf",
@@ -179,7 +181,7 @@ def _entry(host: str, what: str, parsed: x509.Certificate, used_by: tuple[str, .
 def inspect(ssh: Ssh, host: Host, settings: Settings) -> HostCertificates:
     """Return the certificates of ``host``."""
     client = settings.etcd_client or EtcdClient()
-    others = [*_OF_ADMINISTRATORS, glob.escape(client.certificate), glob.escape(client.ca)]
+    others = [*_ADMIN_FILES, glob.escape(client.certificate), glob.escape(client.ca)]
     request = {"others": others, "etcd_client": [client.certificate, client.key]}
     failed = "its certificates could not be read"
     found = host_script.read(ssh, host, "certificates.read", request, HostCertificates, failed=failed)

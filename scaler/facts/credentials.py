@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 # Where installers put the credentials of nodes.
-OF_NODES = (
+NODE_DIRECTORIES = (
     "/etc/kubernetes",
     "/opt/kubernetes",
     "/var/lib/kubernetes",
@@ -35,9 +35,17 @@ OF_NODES = (
 )
 # These directories are searched too, but a credential is not deleted just for being there: home directories may be
 # shared with other machines, and an installer may have the only copy of the cluster's original files.
-OF_OTHERS = ("/home/*/.kube", "/etc/kubeasz", "/opt/k8s", "/etc/etcd", "/opt/etcd", "/etc/ssl/etcd", "/etc/calico")
-_SECRETS = ("client-key-data", "client-key", "token", "tokenFile", "password", "exec", "auth-provider")
-_PRIVATE = "PRIVATE KEY-----"
+OTHER_DIRECTORIES = (
+    "/home/*/.kube",
+    "/etc/kubeasz",
+    "/opt/k8s",
+    "/etc/etcd",
+    "/opt/etcd",
+    "/etc/ssl/etcd",
+    "/etc/calico",
+)
+_SECRET_FIELDS = ("client-key-data", "client-key", "token", "tokenFile", "password", "exec", "auth-provider")
+_KEY_MARKER = "PRIVATE KEY-----"
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
@@ -72,7 +80,7 @@ class ClusterIdentity(NamedTuple):
     ca: str
     server: str
 
-    def signs(self, clusters: Iterable[tuple[str, str]]) -> list[bool]:
+    def matches(self, clusters: Iterable[tuple[str, str]]) -> list[bool]:
         """Return for each (CA, server) pair whether it is this cluster; the server decides only without a CA."""
         return [bundles.same_cluster(ca, self.ca) if ca else server == self.server for ca, server in clusters]
 
@@ -89,8 +97,8 @@ def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, sp
 
     ``spared`` is the path of scaler's own kubeconfig, if scaler runs on this host.
     """
-    found = _read(ssh, host, parts, *OF_OTHERS)
-    return judge(found.files, parts, identity, spared=spared, of_network=found.of_network)
+    found = _read(ssh, host, parts, *OTHER_DIRECTORIES)
+    return classify(found.files, parts, identity, spared=spared, of_network=found.of_network)
 
 
 def certificates_of(ssh: Ssh, host: Host, parts: Parts, user: str) -> set[x509.Certificate]:
@@ -102,14 +110,14 @@ def certificates_of(ssh: Ssh, host: Host, parts: Parts, user: str) -> set[x509.C
 
 
 def _read(ssh: Ssh, host: Host, parts: Parts, *more: str) -> _CredentialFiles:
-    places = [*OF_NODES, *more, parts.directory, parts.certificates]
+    places = [*NODE_DIRECTORIES, *more, parts.directory, parts.certificates]
     request = {"places": list(dict.fromkeys(places)), "files": [*parts.kubeconfigs, parts.key]}
     return host_script.read(
         ssh, host, "credentials.read", request, _CredentialFiles, failed="its credentials could not be read"
     )
 
 
-def judge(
+def classify(
     files: Mapping[str, str],
     parts: Parts,
     identity: ClusterIdentity,
@@ -128,27 +136,27 @@ def judge(
     files.
     """
     configs = {path: config for path, text in files.items() if (config := _parse_kubeconfig(path, text, files))}
-    named = [configs[path] for path in parts.kubeconfigs if path in configs]
-    proven = any(any(identity.signs(config.clusters)) for config in named)
+    node_configs = [configs[path] for path in parts.kubeconfigs if path in configs]
+    proven = any(any(identity.matches(config.clusters)) for config in node_configs)
     # The administrator's kubeconfig may be for a load balancer that has a CA of its own.
     identity = ClusterIdentity(
-        "\n".join([identity.ca, *(ca for each in named for ca, _ in each.clusters)]), identity.server
+        "\n".join([identity.ca, *(ca for each in node_configs for ca, _ in each.clusters)]), identity.server
     )
     own = {path for path in parts.kubeconfigs if path in configs}
-    own |= {path for config in named for _, paths in config.users for path in paths}
-    own |= {path for path, text in files.items() if _PRIVATE in text and _is_kubelets(path, parts)}
+    own |= {path for config in node_configs for _, paths in config.users for path in paths}
+    own |= {path for path, text in files.items() if _KEY_MARKER in text and _is_kubelet_key(path, parts)}
     copies = (path for path in files if "/cni/net.d/" in path and path not in configs)
-    keys = (path for path in (*of_network, *copies) if _PRIVATE in files.get(path, ""))
-    own |= {path for path in keys if _below(path, OF_NODES) or "/etc/calico/" in path}
+    keys = (path for path in (*of_network, *copies) if _KEY_MARKER in files.get(path, ""))
+    own |= {path for path in keys if _is_below(path, NODE_DIRECTORIES) or "/etc/calico/" in path}
     others = {}
     for path, config in configs.items():
-        ours = identity.signs(config.clusters)
+        ours = identity.matches(config.clusters)
         if config.users and any(ours) and path not in own:
             others[path] = "; ".join(dict.fromkeys(rights(pem) or "a token" for pem, _ in config.users))
-            if all(ours) and path != spared and _below(path, (*OF_NODES, parts.directory)):
+            if all(ours) and path != spared and _is_below(path, (*NODE_DIRECTORIES, parts.directory)):
                 own.add(path)
     for path in files:
-        if _PRIVATE in files[path] and path not in configs:
+        if _KEY_MARKER in files[path] and path not in configs:
             others[path] = rights(_certificate_of(path, files)) or "a private key"
     if parts.control_plane:
         others |= dict.fromkeys(own, f"perhaps used by {', '.join(parts.control_plane)}, which runs there")
@@ -167,41 +175,41 @@ def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeco
         users = [dict(each.get("user") or {}) for each in parsed.get("users") or ()]
     except (yaml.YAMLError, KeyError, TypeError, ValueError, AttributeError):
         return None
-    where = PurePosixPath(path).parent
+    directory = PurePosixPath(path).parent
     return _Kubeconfig(
         tuple(
-            (_pem(cluster, "certificate-authority", where, files), str(cluster.get("server", "")))
+            (_pem(cluster, "certificate-authority", directory, files), str(cluster.get("server", "")))
             for cluster in clusters
         ),
         tuple(
             (
-                _pem(user, "client-certificate", where, files),
-                tuple(str(where / user[name]) for name in ("client-key", "tokenFile") if user.get(name)),
+                _pem(user, "client-certificate", directory, files),
+                tuple(str(directory / user[name]) for name in ("client-key", "tokenFile") if user.get(name)),
             )
             for user in users
-            if any(user.get(name) for name in _SECRETS)
+            if any(user.get(name) for name in _SECRET_FIELDS)
         ),
     )
 
 
-def _pem(fields: Mapping[str, Any], name: str, where: PurePosixPath, files: Mapping[str, str]) -> str:
+def _pem(fields: Mapping[str, Any], name: str, directory: PurePosixPath, files: Mapping[str, str]) -> str:
     """Return the certificate ``name`` of a kubeconfig entry, from embedded data or from the referenced file."""
     if data := fields.get(f"{name}-data"):
         try:
             return base64.b64decode(data).decode()
         except (binascii.Error, UnicodeDecodeError):
             return ""
-    return files.get(str(where / fields[name]), "") if fields.get(name) else ""
+    return files.get(str(directory / fields[name]), "") if fields.get(name) else ""
 
 
-def _is_kubelets(path: str, parts: Parts) -> bool:
+def _is_kubelet_key(path: str, parts: Parts) -> bool:
     """Return whether ``path`` is a key that the kubelet manages, or its serving key in a directory of Kubernetes."""
     file = PurePosixPath(path)
     kept = str(file.parent) == parts.certificates and file.name.startswith("kubelet")
-    return kept or (path == parts.key and _below(path, (*OF_NODES, parts.directory, parts.certificates)))
+    return kept or (path == parts.key and _is_below(path, (*NODE_DIRECTORIES, parts.directory, parts.certificates)))
 
 
-def _below(path: str, places: Iterable[str]) -> bool:
+def _is_below(path: str, places: Iterable[str]) -> bool:
     return any(PurePosixPath(path).is_relative_to(place) for place in places)
 
 
@@ -210,8 +218,8 @@ def _certificate_of(path: str, files: Mapping[str, str]) -> str:
     if bundles.certificates(files[path]):
         return files[path]
     stem = re.sub(r"([-_.]key)?\.(pem|key)$", "", path)
-    return next((text for name in _names(stem) if bundles.certificates(text := files.get(name, ""))), "")
+    return next((text for name in _certificate_paths(stem) if bundles.certificates(text := files.get(name, ""))), "")
 
 
-def _names(stem: str) -> Iterator[str]:
+def _certificate_paths(stem: str) -> Iterator[str]:
     return (f"{stem}{ending}" for ending in (".pem", ".crt", ".cert", "-cert.pem"))

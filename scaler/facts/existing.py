@@ -64,47 +64,47 @@ def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> ClusterTraces:
     """Return the signs of an existing cluster on ``host``; nothing is changed."""
     settings = cluster.settings
     # The operator's own load balancer may exist before the cluster does.
-    own = () if settings.loadbalancer == "external" else (settings.api_port,)
+    balancer_ports = () if settings.loadbalancer == "external" else (settings.api_port,)
     ca = _ca(cluster).decode("ascii", "ignore")
-    request = {"wanted_ports": sorted({*PORTS, *own}), "endpoint": settings.api_endpoint, "ca": ca}
+    request = {"wanted_ports": sorted({*PORTS, *balancer_ports}), "endpoint": settings.api_endpoint, "ca": ca}
     failed = "cannot check whether a cluster is there already"
     return host_script.read(ssh, host, "existing.read", request, ClusterTraces, failed=failed)
 
 
-def conflicts(found: ClusterTraces, host: Host, cluster: Cluster) -> Iterator[str]:
+def conflicts(traces: ClusterTraces, host: Host, cluster: Cluster) -> Iterator[str]:
     """Yield each sign that ``host`` is in use by a cluster other than the one that scaler built from this inventory."""
     endpoint = cluster.settings.api_endpoint
     master = host in cluster.masters
-    if found.ca and not bundles.same_cluster(found.ca, _ca(cluster)):
+    if traces.ca and not bundles.same_cluster(traces.ca, _ca(cluster)):
         yield f"{CA_FILE} is the CA of another cluster"
-    if is_own(found, host, cluster):
-        if master and found.endpoint.answers and not found.endpoint.trusted:
+    if is_own(traces, host, cluster):
+        if master and traces.endpoint.answers and not traces.endpoint.trusted:
             yield f"the API server at {endpoint} (api_endpoint) has a certificate of another CA"
         return
-    yield from (f"{process.program} is running (process {process.pid})" for process in found.processes)
+    yield from (f"{process.program} is running (process {process.pid})" for process in traces.processes)
     if not master and host not in cluster.etcd:
         return
-    for listener in found.listeners:
+    for listener in traces.listeners:
         yield f"port {listener.port} is in use" + (f" by {listener.program}" if listener.program else "")
-    if found.data:
-        yield f"{found.data} has data"
-    for path, server in found.kubeconfigs.items():
+    if traces.data:
+        yield f"{traces.data} has data"
+    for path, server in traces.kubeconfigs.items():
         yield f"the cluster of {path} answers at {server}"
-    if master and found.endpoint.answers:
+    if master and traces.endpoint.answers:
         yield f"an API server answers at {endpoint} (api_endpoint) already"
 
 
-def is_own(found: ClusterTraces, host: Host, cluster: Cluster) -> bool:
+def is_own(traces: ClusterTraces, host: Host, cluster: Cluster) -> bool:
     """Return whether scaler's records on ``host`` show that scaler installed it for this cluster.
 
     A master needs the record of a master: scaler also adds workers to clusters that it did not build.
     """
-    names = {"master"} if host in cluster.masters else {"etcd"} if host in cluster.etcd else set(found.claims)
+    names = {"master"} if host in cluster.masters else {"etcd"} if host in cluster.etcd else set(traces.claims)
     ca = _ca(cluster)
-    claims = [claim for name, claim in found.claims.items() if name in names and claim.cluster == cluster.name]
+    claims = [claim for name, claim in traces.claims.items() if name in names and claim.cluster == cluster.name]
     # A CA rotation changes ca.crt, but not the digest in the receipt.
     return bool(ca) and any(
-        claim.ca == hashlib.sha256(ca).hexdigest() or bundles.same_cluster(found.ca, ca) for claim in claims
+        claim.ca == hashlib.sha256(ca).hexdigest() or bundles.same_cluster(traces.ca, ca) for claim in claims
     )
 
 

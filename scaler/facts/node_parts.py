@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 NODE = ("kubelet", "kube-proxy")
 CONTROL_PLANE = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"})
 # Flags of the control plane and etcd whose paths must not exist on a host that becomes a master.
-_OWN_FILES = (
+_LEFTOVER_FLAGS = (
     "cert-file",
     "peer-cert-file",
     "wal-dir",
@@ -52,17 +52,17 @@ class Parts(NamedTuple):
 
 def inspect(ssh: Ssh, host: Host) -> Parts:
     """Read the node's layout from the units of ``host``, whatever their names, and from their configuration files."""
-    found = {unit.component: unit for unit in collect.inspect(ssh, host).units}
-    kubelet, proxy = (_component(found.get(name), name) for name in NODE)
+    units = {unit.component: unit for unit in collect.inspect(ssh, host).units}
+    kubelet, proxy = (_component(units.get(name), name) for name in NODE)
     kubeconfigs = (
         _value(kubelet, "kubeconfig"),
         _value(kubelet, "bootstrap-kubeconfig"),
         _value(proxy, "kubeconfig", "clientConnection.kubeconfig"),
     )
-    binaries = [_binary(unit) for unit in found.values() if unit.component in {*NODE, "containerd"}]
+    binaries = [_binary(unit) for unit in units.values() if unit.component in {*NODE, "containerd"}]
     return Parts(
         units=tuple(
-            PurePosixPath(found[name].files[0].path).name for name in NODE if name in found and found[name].files
+            PurePosixPath(units[name].files[0].path).name for name in NODE if name in units and units[name].files
         ),
         programs=tuple(dict.fromkeys(str(PurePosixPath(path).parent) for path in binaries if path.startswith("/"))),
         runtime=_value(kubelet, "container-runtime-endpoint", "containerRuntimeEndpoint"),
@@ -70,22 +70,22 @@ def inspect(ssh: Ssh, host: Host) -> Parts:
         certificates=_value(kubelet, "cert-dir") or f"{DIRECTORY}/pki",
         kubeconfigs=tuple(path for path in kubeconfigs if path),
         key=_value(kubelet, "tls-private-key-file", "tlsPrivateKeyFile"),
-        control_plane=tuple(unit.component for unit in found.values() if unit.component in CONTROL_PLANE and unit.argv),
+        control_plane=tuple(unit.component for unit in units.values() if unit.component in CONTROL_PLANE and unit.argv),
         stopped=tuple(
             path
-            for unit in found.values()
+            for unit in units.values()
             if unit.component in CONTROL_PLANE and not unit.argv
-            for path in _files_of(unit)
+            for path in _leftover_paths(unit)
         ),
-        server=next((unit.api.server for unit in found.values() if unit.component == "kubelet" and unit.api), ""),
+        server=next((unit.api.server for unit in units.values() if unit.component == "kubelet" and unit.api), ""),
     )
 
 
-def _files_of(unit: Unit) -> list[str]:
+def _leftover_paths(unit: Unit) -> list[str]:
     """Return the unit file, the certificates and the data of a component of the control plane."""
     component = _component(unit, unit.component)
     fields = {"cert-file": "client-transport-security.cert-file", "peer-cert-file": "peer-transport-security.cert-file"}
-    paths = [_value(component, flag, fields.get(flag, flag)) for flag in _OWN_FILES]
+    paths = [_value(component, flag, fields.get(flag, flag)) for flag in _LEFTOVER_FLAGS]
     data = _value(component, "data-dir", "data-dir").rstrip("/")
     # Other programs may share a directory that is not named after etcd, so only member/ counts there.
     paths.append(data if not data or "etcd" in PurePosixPath(data).name else f"{data}/member")

@@ -24,9 +24,13 @@ def must_reach_kubelets(kube: Kube, user: str, groups: Sequence[str]) -> None:
 
 def may_renew(kube: Kube, node: str) -> bool:
     """Return whether the cluster approves a kubelet's request for its next client certificate."""
-    what = {"group": "certificates.k8s.io", "resource": "certificatesigningrequests", "subresource": "selfnodeclient"}
-    return _may_create(kube, f"system:node:{node}", ["system:nodes"], **what)
+    attributes = {
+        "group": "certificates.k8s.io",
+        "resource": "certificatesigningrequests",
+        "subresource": "selfnodeclient",
+    }
+    return _may_create(kube, f"system:node:{node}", ["system:nodes"], **attributes)
 
 
-def _may_create(kube: Kube, user: str, groups: Sequence[str], **what: str) -> bool:
-    return kube.allows(user, [*groups, "system:authenticated"], verb="create", **what)
+def _may_create(kube: Kube, user: str, groups: Sequence[str], **attributes: str) -> bool:
+    return kube.allows(user, [*groups, "system:authenticated"], verb="create", **attributes)

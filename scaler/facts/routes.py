@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
 
-_OF_PODS = re.compile(r" dev (cni|cbr|veth|kube-|cali|tunl|vxlan|wireguard|flannel|cilium|lxc|weave)| proto bird\b")
+_POD_ROUTE = re.compile(r" dev (cni|cbr|veth|kube-|cali|tunl|vxlan|wireguard|flannel|cilium|lxc|weave)| proto bird\b")
 
 
 def site_routes(ssh: Ssh, host: Host, node_addresses: Collection[str]) -> set[str]:
@@ -20,5 +20,5 @@ def site_routes(ssh: Ssh, host: Host, node_addresses: Collection[str]) -> set[st
     return {
         line.split()[0]
         for line in filter(str.strip, lines)
-        if not (_OF_PODS.search(line) or any(hop in node_addresses for hop in re.findall(r" via (\S+)", line)))
+        if not (_POD_ROUTE.search(line) or any(hop in node_addresses for hop in re.findall(r" via (\S+)", line)))
     }

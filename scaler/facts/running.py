@@ -23,7 +23,7 @@ ETCD, APISERVER = "etcd", "kube-apiserver"
 _MASTER = (APISERVER, "kube-controller-manager", "kube-scheduler")
 _COMMANDS = TypeAdapter(dict[str, list[str]])
 # Flags that take a list. If one is repeated, all its values count; of any other flag, only the last.
-_LISTS = re.compile(
+_LIST_FLAGS = re.compile(
     r".*-(servers|overrides|types|gates|plugins|suites|names|headers|audiences|sans)|runtime-config|controllers"
     r"|authorization-mode|service-account-(key-file|issuer)|node-labels"
 )
@@ -31,14 +31,14 @@ _LISTS = re.compile(
 
 def flags(argv: Sequence[str]) -> dict[str, str]:
     """Return the flags of a command line by name; a flag without '=' has the next word, or is true."""
-    found: dict[str, str] = {}
+    values: dict[str, str] = {}
     for word, following in zip(argv, [*argv[1:], "--"], strict=False):
         if word.startswith("--"):
             name, equals, value = word[2:].partition("=")
             if not equals:
                 value = "true" if following.startswith("--") else following
-            found[name] = f"{found[name]},{value}" if name in found and _LISTS.fullmatch(name) else value
-    return found
+            values[name] = f"{values[name]},{value}" if name in values and _LIST_FLAGS.fullmatch(name) else value
+    return values
 
 
 class ControlPlaneFlags(Value):

@@ -76,14 +76,14 @@ def check_pki(cluster: Cluster, hosts: Sequence[Host], now: datetime) -> None:
 
 def _check_prepared(cluster: Cluster, host: Host, now: datetime) -> None:
     """Check the CA, key and names of each certificate that the operator has put into pki_dir/hosts for ``host``."""
-    ready = cluster.settings.pki_dir / "hosts" / host.name
+    prepared = cluster.settings.pki_dir / "hosts" / host.name
     for name, (ca, subject, _) in _leaves(cluster, host).items():
-        if (ready / f"{name}.crt").exists():
-            if not (ready / f"{name}.key").is_file():
-                raise InputError(f"{ready / name}.key is missing", hint="put it there, or delete its certificate")
-            must_be_private(ready / f"{name}.key")
+        if (prepared / f"{name}.crt").exists():
+            if not (prepared / f"{name}.key").is_file():
+                raise InputError(f"{prepared / name}.key is missing", hint="put it there, or delete its certificate")
+            must_be_private(prepared / f"{name}.key")
             wanted = (*subject.dns, *subject.addresses)
-            check_leaf(str(ready / name), read_pair(ready, name), ca.certificate, wanted, now)
+            check_leaf(str(prepared / name), read_pair(prepared, name), ca.certificate, wanted, now)
 
 
 def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
@@ -101,7 +101,7 @@ def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
         )
 
 
-def given_names(cluster: Cluster, flag: str) -> tuple[str, ...]:
+def extra_sans(cluster: Cluster, flag: str) -> tuple[str, ...]:
     """Return the inventory's extra SANs: the API server's if ``flag`` is --tls-cert-file, else etcd's."""
     settings = cluster.settings
     return settings.kube_apiserver_cert_sans if flag == "--tls-cert-file" else settings.etcd_cert_sans
@@ -116,11 +116,11 @@ def _with_names(subject: CertificateSubject, names: Iterable[str]) -> Certificat
 def apiserver_subject(cluster: Cluster, host: Host) -> CertificateSubject:
     """Return the certificate subject of the API server on ``host``, with the names and addresses of the inventory."""
     settings = cluster.settings
-    first = str(next(ipaddress.ip_network(settings.service_networks[0]).hosts()))
+    service_ip = str(next(ipaddress.ip_network(settings.service_networks[0]).hosts()))
     service = "kubernetes.default.svc"
     dns = ("kubernetes", "kubernetes.default", service, f"{service}.{settings.cluster_domain}", "localhost", host.name)
     balancers = (name for balancer in cluster.loadbalancers for name in (balancer.name, balancer.address))
-    own = CertificateSubject("kube-apiserver", dns=dns, addresses=(host.address, first, "127.0.0.1"))
+    own = CertificateSubject("kube-apiserver", dns=dns, addresses=(host.address, service_ip, "127.0.0.1"))
     return _with_names(own, (settings.api_host, *balancers, *settings.kube_apiserver_cert_sans))
 
 
@@ -158,10 +158,14 @@ def issue_files(
     with ``names`` as extra SANs of the serving certificates.
     """
     pki, files = cluster.settings.pki_dir, dict[str, bytes]()
-    ca, ready = read_pair(pki, "ca"), pki / "hosts" / host.name
+    ca, prepared = read_pair(pki, "ca"), pki / "hosts" / host.name
     for name, (issuer, subject, usages) in _leaves(cluster, host, etcd_only=etcd_only).items():
-        whole = _with_names(subject, (names or {}).get(_FLAGS.get(name, ""), ()))
-        pair = read_pair(ready, name) if (ready / f"{name}.crt").exists() else issue(issuer, whole, usages, now)
+        full_subject = _with_names(subject, (names or {}).get(_FLAGS.get(name, ""), ()))
+        pair = (
+            read_pair(prepared, name)
+            if (prepared / f"{name}.crt").exists()
+            else issue(issuer, full_subject, usages, now)
+        )
         files |= {f"{name}.crt": pair.certificate, f"{name}.key": pair.key}
     if etcd_only:
         return files | {name: bundles.read(pki / name) for name in ("ca.crt", "etcd-ca.crt")}

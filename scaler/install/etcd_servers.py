@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler.errors import PreflightError, StepError
 from scaler.gateways.ssh import host_files
-from scaler.install.reference.found import find
+from scaler.install.reference.component_files import find
 from scaler.model import setting_lines
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 UNIT = "kube-apiserver.service"
 # By default a stopping API server closes its port, and then waits a minute for watches, which never end by themselves.
 # This script kills it 5 s after the port has closed, which leaves other requests time to finish.
-_END = r"""
+_STOP_OR_RESTART = r"""
 unit=kube-apiserver.service; pid=$(systemctl show --property=MainPID $unit | cut -d= -f2)
 systemctl "$1" $unit & job=$!
 left=50
@@ -34,10 +34,10 @@ wait $job || exit
 
 def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.FileChange]:
     """Return the file changes that set --etcd-servers to ``urls``; raises PreflightError if no file has the flag."""
-    found = find(ssh, host, ["kube-apiserver"])
-    texts = {path: found.text(path) for path in found.files}
+    setup = find(ssh, host, ["kube-apiserver"])
+    texts = {path: setup.text(path) for path in setup.files}
     changed = setting_lines.with_changes(texts, "etcd-servers", ",".join(urls))
-    if not changed or UNIT not in found.units:
+    if not changed or UNIT not in setup.units:
         raise PreflightError(
             f"{host.name}: no file of a running kube-apiserver.service has the value of --etcd-servers",
             hint="write the list in its unit, or in an environment file without secrets",
@@ -52,8 +52,8 @@ def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
             host_files.replace(ssh, host, change, then="systemctl daemon-reload")
 
 
-def end_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:
+def stop_or_restart_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:
     """Stop or restart an API server without waiting for watches; it must not be a load balancer's backend."""
-    result = ssh.run(host, ["sh", "-c", _END, "end", verb], timeout=180)
+    result = ssh.run(host, ["sh", "-c", _STOP_OR_RESTART, "end", verb], timeout=180)
     if result.status != 0:
         raise StepError(f"{host.name}: systemctl {verb} kube-apiserver: {result.err.strip()}")

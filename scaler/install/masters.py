@@ -335,7 +335,7 @@ class TemplateMasters(MasterInstaller):
             etcd_servers.write(ssh, host, urls)
         # The playbook restarts nothing if its file had the list already.
         if restart and (in_unit or set(running.read_flags(ssh, host).etcd_servers) != set(urls)):
-            etcd_servers.end_api_server(ssh, host, "restart")
+            etcd_servers.stop_or_restart_api_server(ssh, host, "restart")
 
     def keep_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
         """Run the playbook only if the environment file has another list."""

@@ -28,7 +28,7 @@ WEBHOOK = "removed-node.scaler.dev"
 # The label of a denial. Its value is the Unix time at which the node's last certificate expires; empty if unknown.
 _LABEL = "scaler.dev/removed-node"
 # A denial is a webhook, or an admission policy with its binding. The resources are listed in the order of deletion.
-_FORMS = ((WEBHOOKS,), (ADMISSION_POLICY_BINDINGS, ADMISSION_POLICIES))
+_DENIAL_RESOURCES = ((WEBHOOKS,), (ADMISSION_POLICY_BINDINGS, ADMISSION_POLICIES))
 _PRUNED_AT_ONCE = 20
 _RBAC = "rbac.authorization.k8s.io"
 RENEWAL_ROLE = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
@@ -84,23 +84,23 @@ def role_binding(name: str, role: str, kind: str, *subjects: str) -> JsonObject:
 
 def allow_renewal(kube: Kube, nodes: Collection[str], *, create: bool) -> None:
     """Let the kubelets of ``nodes`` renew their client certificates; with ``create``, create a missing binding."""
-    found = kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)
-    if found is None and create:
+    binding = kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)
+    if binding is None and create:
         kube.apply([role_binding(RENEWAL_BINDING, RENEWAL_ROLE, "Group", "system:nodes")])
-    elif found and (listed := _listed_nodes(found)) is not None and not listed >= set(nodes):
-        _list_nodes(kube, {*listed, *nodes})
+    elif binding and (listed := _listed_nodes(binding)) is not None and not listed >= set(nodes):
+        _set_renewal_subjects(kube, {*listed, *nodes})
 
 
 def admit(kube: Kube, nodes: Collection[str]) -> bool:
     """Undo ``deny`` for ``nodes``, which takes effect within seconds; return whether any of them was denied."""
     names, denied = [_object_name(node) for node in nodes], False
-    for kinds in _FORMS if names else ():
+    for kinds in _DENIAL_RESOURCES if names else ():
         # A user who may not read these resources has created no denial.
         with suppress(UnknownResourceError, ForbiddenError):
-            found = [each["metadata"]["name"] for each in kube.get(kinds[-1], names)]
-            denied = denied or bool(found)
+            denials = [each["metadata"]["name"] for each in kube.get(kinds[-1], names)]
+            denied = denied or bool(denials)
             for kind in kinds:
-                kube.delete(kind, found)
+                kube.delete(kind, denials)
     with suppress(ForbiddenError):
         allow_renewal(kube, nodes, create=False)
     return denied
@@ -129,19 +129,19 @@ def deny(kube: Kube, means: Means, nodes: Sequence[RemovedNode], *, members: Ite
         # RBAC cannot exclude a user from a group, so the binding lists every remaining node.
         listed = _listed_nodes(binding)
         allowed = {node.name for node in node_metadata(kube)} if listed is None else listed
-        _list_nodes(kube, {*allowed, *members} - {node.name for node in nodes})
+        _set_renewal_subjects(kube, {*allowed, *members} - {node.name for node in nodes})
     kube.apply(objects)
 
 
 def prune(kube: Kube, now: datetime) -> None:
     """Delete the denials of nodes whose certificates have expired, a limited number in each call."""
-    for kinds in _FORMS:
+    for kinds in _DENIAL_RESOURCES:
         with suppress(KubeError):
-            found = (each["metadata"] for each in kube.get(kinds[-1], labels=_LABEL, metadata_only=True))
-            ends = {each["name"]: each["labels"][_LABEL] for each in found}
-            ended = [name for name, end in ends.items() if end.isdecimal() and int(end) < now.timestamp()]
+            denials = (each["metadata"] for each in kube.get(kinds[-1], labels=_LABEL, metadata_only=True))
+            ends = {each["name"]: each["labels"][_LABEL] for each in denials}
+            expired = [name for name, end in ends.items() if end.isdecimal() and int(end) < now.timestamp()]
             for kind in kinds:
-                kube.delete(kind, ended[:_PRUNED_AT_ONCE])
+                kube.delete(kind, expired[:_PRUNED_AT_ONCE])
 
 
 def _listed_nodes(binding: JsonObject) -> set[str] | None:
@@ -151,7 +151,7 @@ def _listed_nodes(binding: JsonObject) -> set[str] | None:
     return None if by_group else {each["name"].removeprefix(_USER) for each in subjects}
 
 
-def _list_nodes(kube: Kube, nodes: Iterable[str]) -> None:
+def _set_renewal_subjects(kube: Kube, nodes: Iterable[str]) -> None:
     kube.apply([role_binding(RENEWAL_BINDING, RENEWAL_ROLE, "User", *(_USER + node for node in sorted(nodes)))])
 
 
@@ -165,7 +165,7 @@ def _object(resource: resources.Resource, node: RemovedNode, **fields: object) -
     return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, **fields}
 
 
-def _creation(resource: resources.Resource) -> JsonObject:
+def _create_rule(resource: resources.Resource) -> JsonObject:
     return {
         "operations": ["CREATE"],
         "apiGroups": [resource.group],
@@ -180,7 +180,7 @@ def _policy(node: RemovedNode, condition: str) -> list[JsonObject]:
     message = f"the node {node.name} was removed from the cluster; add it again with scaler, or delete this policy"
     spec = {
         "failurePolicy": "Ignore",
-        "matchConstraints": {"resourceRules": [_creation(resources.NODES), _creation(resources.CSRS)]},
+        "matchConstraints": {"resourceRules": [_create_rule(resources.NODES), _create_rule(resources.CSRS)]},
         "matchConditions": [{"name": "node", "expression": f"request.userInfo.username == {user}"}],
         "validations": [{"expression": f"!({condition})", "message": message, "reason": "Forbidden"}],
     }
@@ -194,7 +194,7 @@ def _webhook(node: RemovedNode) -> JsonObject:
     """Return a webhook that rejects the creation of the Node ``node``: it calls a Service that does not exist."""
     webhook = {
         "name": WEBHOOK,
-        "rules": [_creation(resources.NODES)],
+        "rules": [_create_rule(resources.NODES)],
         "objectSelector": {"matchLabels": {"kubernetes.io/hostname": node.name}},
         "clientConfig": {"service": {"namespace": "kube-system", "name": "scaler-has-removed-this-node"}},
         "failurePolicy": "Fail",

@@ -294,7 +294,7 @@ class TemplateNodes(NodeInstaller):
 
     def __init__(self, plan: Plan) -> None:
         # Variables inherited from the existing nodes; an inventory that contradicts them has already been refused.
-        self._follows = plan.inherited_variables
+        self._inherited_variables = plan.inherited_variables
         # Default to the legacy profile, except for init: there the playbook chooses, and keeps the profile of a host
         # that is set up already.
         self._profile = {} if plan.creates_cluster else {profiles.VARIABLE: profiles.LEGACY}
@@ -347,13 +347,11 @@ class TemplateNodes(NodeInstaller):
 
     def describe_files(self, settings: Settings) -> list[str]:
         """List the binaries, and the roles that apply with these settings."""
-        of_networks = {
-            role for driver in find_modules("scaler.drivers.cni", "DRIVER").values() for role in driver.roles
-        }
-        unused = dict.fromkeys(of_networks - set(cni.driver_for(settings.cni).roles), True)
+        cni_roles = {role for driver in find_modules("scaler.drivers.cni", "DRIVER").values() for role in driver.roles}
+        unused = dict.fromkeys(cni_roles - set(cni.driver_for(settings.cni).roles), True)
         idle = {
             "bird": settings.cni_routing == "static",
-            "kube_proxy": self._follows.get("kube_proxy_mode", settings.kube_proxy_mode) == "none",
+            "kube_proxy": self._inherited_variables.get("kube_proxy_mode", settings.kube_proxy_mode) == "none",
             "kube_lb": settings.loadbalancer != "local",
             "images": not settings.images,
             "cni_plugins": settings.cni_plugins_version is None,
@@ -364,7 +362,7 @@ class TemplateNodes(NodeInstaller):
     def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
         """Return the store's worker binaries, without destinations: only the roles know them."""
         settings = context.cluster.settings.for_host(host)
-        if self._follows.get("kube_proxy_mode") == "none":
+        if self._inherited_variables.get("kube_proxy_mode") == "none":
             settings = settings.model_copy(update={"kube_proxy_mode": "none"})
         files = [{"dest": "", "binary": binary.path} for binary in worker_binaries(settings)]
         return {"store": context.store.root, "manifest": settings.binaries_manifest, "files": files}
@@ -375,7 +373,7 @@ class TemplateNodes(NodeInstaller):
         directory = context.secrets(host.name)
         return {
             **self._profile,
-            **self._follows,
+            **self._inherited_variables,
             "node_name": host.name,
             "node_ip": host.address,
             **_ipv6_variables(context, host),
@@ -465,13 +463,17 @@ def node_ca(settings: Settings, *, master: bool) -> bytes:
     A master gets pki_dir/ca.crt, because its API server reads the same file. A worker gets the CAs of the
     administrator's kubeconfig, unless pki_dir/ca.crt has these CAs and more, as it may during a rotation.
     """
-    path, given = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
+    path, kubeconfig_ca = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
     try:
-        own = bundles.read(path)
+        pki_ca = bundles.read(path)
     except OSError:
         # Workers need no pki_dir, and the user of a job may not be allowed to read it.
-        return given
-    return own if master or set(bundles.certificates(given)) < set(bundles.certificates(own)) else given
+        return kubeconfig_ca
+    return (
+        pki_ca
+        if master or set(bundles.certificates(kubeconfig_ca)) < set(bundles.certificates(pki_ca))
+        else kubeconfig_ca
+    )
 
 
 def signing_request(name: str, content: bytes, signer: str, usages: Sequence[str]) -> JsonObject:

@@ -55,7 +55,7 @@ class RunningHosts:
             hosts=new,
             group=self._group,
             names={
-                flag: (*found, *credentials.given_names(self._session.cluster, flag)) for flag, found in names.items()
+                flag: (*found, *credentials.extra_sans(self._session.cluster, flag)) for flag, found in names.items()
             },
             files={
                 name: frozenset(
@@ -120,7 +120,7 @@ class RunningHosts:
         for setup in self._setups:
             own = self._comparison.shared_names([setup])
             for flag, component in compare.SERVING.items():
-                missing = sorted({*shared[flag], *credentials.given_names(cluster, flag)} - set(own[flag]))
+                missing = sorted({*shared[flag], *credentials.extra_sans(cluster, flag)} - set(own[flag]))
                 if own[flag] and missing:
                     yield (
                         f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "

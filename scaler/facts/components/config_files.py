@@ -18,17 +18,17 @@ _KEY = re.compile(r"^\s*([\w.-]+|\"[^\"]+\"|'[^']+')\s*=\s*(.*?)\s*$")
 
 
 def read_yaml(path: str, text: str) -> ConfigFile:
-    """Return the fields of a YAML or JSON file; if it cannot be read, ``wrong`` has the reason."""
+    """Return the fields of a YAML or JSON file; if it cannot be read, ``error`` has the reason."""
     place = Location(file=path)
     try:
         root = yaml.compose(text, Loader=_LOADER)
     except yaml.MarkedYAMLError as e:
         line = e.problem_mark.line + 1 if e.problem_mark else 0
-        return ConfigFile(place=Location(file=path, line=line), wrong=f"is not YAML: {e.problem}")
+        return ConfigFile(place=Location(file=path, line=line), error=f"is not YAML: {e.problem}")
     except yaml.YAMLError as e:
-        return ConfigFile(place=place, wrong=f"is not YAML: {e}")
+        return ConfigFile(place=place, error=f"is not YAML: {e}")
     if not isinstance(root, yaml.MappingNode):
-        return ConfigFile(place=place, wrong="has no fields")
+        return ConfigFile(place=place, error="has no fields")
     fields = tuple(_fields(path, root))
     data = {field.name: field for field in fields}
     api, kind = data.get("apiVersion"), data.get("kind")
@@ -42,12 +42,12 @@ def read_yaml(path: str, text: str) -> ConfigFile:
     )
 
 
-_DEEPEST = 20
+_MAX_DEPTH = 20
 
 
-def _fields(path: str, node: yaml.MappingNode, above: str = "", *, depth: int = 0) -> Iterator[Setting]:
+def _fields(path: str, node: yaml.MappingNode, prefix: str = "", *, depth: int = 0) -> Iterator[Setting]:
     for key, value in node.value:
-        name = f"{above}{key.value}"
+        name = f"{prefix}{key.value}"
         place = Location(file=path, line=key.start_mark.line + 1)
         text = ""
         if isinstance(value, yaml.ScalarNode):
@@ -56,7 +56,7 @@ def _fields(path: str, node: yaml.MappingNode, above: str = "", *, depth: int = 
             text = ",".join(str(each.value) for each in value.value if isinstance(each, yaml.ScalarNode))
         yield Setting(name=name, value=text, source="field", place=place)
         # An anchor can contain itself.
-        if isinstance(value, yaml.MappingNode) and depth < _DEEPEST:
+        if isinstance(value, yaml.MappingNode) and depth < _MAX_DEPTH:
             yield from _fields(path, value, f"{name}.", depth=depth + 1)
 
 
@@ -70,12 +70,12 @@ def read_containerd(path: str, text: str) -> ConfigFile:
         place = Location(file=path, line=number)
         if line.lstrip().startswith("#"):
             continue
-        if found := _TABLE.match(line):
-            table = found[1].strip()
+        if match := _TABLE.match(line):
+            table = match[1].strip()
             fields.append(Setting(name=table.replace('"', "").replace("'", ""), source="field", place=place))
-        elif found := _KEY.match(line):
-            name = found[1].strip("\"'")
-            value = found[2].partition(" #")[0].strip().strip("\"'")
+        elif match := _KEY.match(line):
+            name = match[1].strip("\"'")
+            value = match[2].partition(" #")[0].strip().strip("\"'")
             plugin = re.split(r"\.(?=[^\"']*$)", table)[-1] if table else ""
             fields.append(
                 Setting(name=f"{plugin}.{name}" if plugin else name, value=value, source="field", place=place)

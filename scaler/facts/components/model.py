@@ -53,7 +53,7 @@ class ConfigFile(Value):
     group: str = ""
     api: Setting | None = None
     fields: tuple[Setting, ...] = ()
-    wrong: str = ""
+    error: str = ""
 
 
 class Component(Value):

@@ -37,27 +37,27 @@ def of_unit(
     running: str = "",
 ) -> Component:
     """Build a component from the files of its ``unit``, or from its process's ``argv`` if they have no command."""
-    started = unit_files.resolve_command(unit, environment)
-    words = started.words
+    command = unit_files.resolve_command(unit, environment)
+    words = command.words
     if words:
         place = Location(file=words[0].place.file, line=words[0].place.line)
     else:
         place = Location(file=unit[0].path if unit else f"the running {name}")
         words = tuple(Word(word, place) for word in argv)
-    found = unit_files.flags(unit_files.program(words)[1], single_dash=name == "etcd")
+    flags = unit_files.flags(unit_files.program(words)[1], single_dash=name == "etcd")
     variables = [
         Setting(name=key[5:].lower().replace("_", "-"), value=word.text, source="variable", place=word.place)
-        for key, word in started.environment.items()
+        for key, word in command.environment.items()
         if name == "etcd" and key.startswith("ETCD_")
     ]
-    named = {flag.value for flag in found if flag.name in {"config", "config-file"}}
-    paths = [path for path in configs if path in named or (name == "containerd" and not named)]
+    config_paths = {flag.value for flag in flags if flag.name in {"config", "config-file"}}
+    paths = [path for path in configs if path in config_paths or (name == "containerd" and not config_paths)]
     return Component(
         name=name,
         version=version,
         running=running,
         place=place,
-        flags=(*found, *variables),
+        flags=(*flags, *variables),
         files=tuple(_config(name, path, configs[path]) for path in paths),
     )
 
@@ -68,9 +68,9 @@ def of_file(file: Text, name: str = "") -> Component | None:
     Returns None if neither the file nor ``name`` identifies the component.
     """
     if re.search(r"^\s*\[(Service|Unit)\]", file.text, re.MULTILINE):
-        started = unit_files.resolve_command([file], {})
-        path, _ = unit_files.program(started.words)
-        name = name or _known(path.rpartition("/")[2])
+        command = unit_files.resolve_command([file], {})
+        path, _ = unit_files.program(command.words)
+        name = name or _component_name(path.rpartition("/")[2])
         return of_unit(name, [file], environment={}, configs={}) if name else None
     if name == "containerd" or (not name and re.search(r"io\.containerd\.", file.text)):
         return of_unit("containerd", [file], environment={}, configs={file.path: file.text})
@@ -92,7 +92,7 @@ def of_file(file: Text, name: str = "") -> Component | None:
     )
 
 
-def _known(name: str) -> str:
+def _component_name(name: str) -> str:
     return name if name in NAMES else ""
 
 

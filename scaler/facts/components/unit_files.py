@@ -22,33 +22,33 @@ class Word(NamedTuple):
     place: Location
 
 
-class Started(NamedTuple):
+class UnitCommand(NamedTuple):
     """A unit's command line and its environment."""
 
     words: tuple[Word, ...]
     environment: dict[str, Word]
 
 
-def resolve_command(unit: Sequence[Text], environment_files: Mapping[str, str]) -> Started:
+def resolve_command(unit: Sequence[Text], environment_files: Mapping[str, str]) -> UnitCommand:
     """Return the command line and the environment of a unit.
 
     ``unit`` has the unit file first, then its drop-ins. ``environment_files`` are file contents by path.
     """
     command: list[Word] = []
     variables: dict[str, Word] = {}
-    named: list[str] = []
+    environment_paths: list[str] = []
     for key, words in _service_lines(unit):
         text = " ".join(word.text for word in words)
         if key == "ExecStart":
             # An empty ExecStart= resets the ones before it.
             command = words if text else []
         elif key == "Environment":
-            variables = {**variables, **_assigned(words)} if text else {}
+            variables = {**variables, **_parse_assignments(words)} if text else {}
         elif key == "EnvironmentFile":
-            named = [*named, text.lstrip("-")] if text else []
-    for path in named:
-        variables |= _assigned(_environment_words(Text(path=path, text=environment_files.get(path, ""))))
-    return Started(tuple(_expanded(command, variables)), variables)
+            environment_paths = [*environment_paths, text.lstrip("-")] if text else []
+    for path in environment_paths:
+        variables |= _parse_assignments(_environment_words(Text(path=path, text=environment_files.get(path, ""))))
+    return UnitCommand(tuple(_expand_variables(command, variables)), variables)
 
 
 def flags(words: Iterable[Word], *, single_dash: bool = False) -> tuple[Setting, ...]:
@@ -57,7 +57,7 @@ def flags(words: Iterable[Word], *, single_dash: bool = False) -> tuple[Setting,
     The components of Kubernetes treat underscores in flags as dashes. With ``single_dash`` (etcd) a flag may begin with
     one dash instead of two.
     """
-    found = []
+    settings = []
     rest = list(words)
     while rest:
         text, place = rest.pop(0)
@@ -66,11 +66,11 @@ def flags(words: Iterable[Word], *, single_dash: bool = False) -> tuple[Setting,
         name, equals, value = text.lstrip("-").partition("=")
         if not equals:
             value = rest.pop(0).text if rest and not rest[0].text.startswith("-") else "true"
-        found.append(Setting(name=name.replace("_", "-"), value=value, place=place))
-    return tuple(found)
+        settings.append(Setting(name=name.replace("_", "-"), value=value, place=place))
+    return tuple(settings)
 
 
-_NEEDED = {"ExecStart", "Environment", "EnvironmentFile"}
+_COMMAND_KEYS = {"ExecStart", "Environment", "EnvironmentFile"}
 
 
 def _service_lines(unit: Sequence[Text]) -> Iterator[tuple[str, list[Word]]]:
@@ -90,10 +90,10 @@ def _service_lines(unit: Sequence[Text]) -> Iterator[tuple[str, list[Word]]]:
             continued = line.endswith("\\")
             words += [Word(each, Location(file=file.path, line=number)) for each in _split(line.removesuffix("\\"))]
             if not continued:
-                if section == "[Service]" and key in _NEEDED:
+                if section == "[Service]" and key in _COMMAND_KEYS:
                     yield key, words
                 key = ""
-        if section == "[Service]" and key in _NEEDED:
+        if section == "[Service]" and key in _COMMAND_KEYS:
             # systemd reads a last line that ends with a backslash, too.
             yield key, words
 
@@ -119,13 +119,13 @@ def _environment_words(file: Text) -> Iterator[Word]:
             )
 
 
-def _assigned(words: Iterable[Word]) -> dict[str, Word]:
+def _parse_assignments(words: Iterable[Word]) -> dict[str, Word]:
     return {
         name: Word(value, word.place) for word in words for name, equals, value in [word.text.partition("=")] if equals
     }
 
 
-def _expanded(words: Sequence[Word], variables: Mapping[str, Word]) -> Iterator[Word]:
+def _expand_variables(words: Sequence[Word], variables: Mapping[str, Word]) -> Iterator[Word]:
     """Yield the words as the program gets them: with variables replaced, and without systemd's prefixes."""
     first = True
     for word in words:

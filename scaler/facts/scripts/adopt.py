@@ -30,8 +30,8 @@ from scaler.facts.scripts.components import read as read_units
 from scaler.facts.scripts.running import proxy_mode
 
 # The command-line tools that are usually installed with each component.
-BESIDE = {"kubelet": ("kubectl",), "kube-apiserver": ("kubectl",), "etcd": ("etcdctl", "etcdutl")}
-ADMINS = (
+TOOLS = {"kubelet": ("kubectl",), "kube-apiserver": ("kubectl",), "etcd": ("etcdctl", "etcdutl")}
+ADMIN_KUBECONFIGS = (
     "/root/.kube/config",
     "/etc/kubernetes/admin.conf",
     "/etc/kubernetes/admin.kubeconfig",
@@ -40,22 +40,22 @@ ADMINS = (
     "/root/admin.kubeconfig",
     "/home/*/admin.kubeconfig",
 )
-NAMED = re.compile(r"(?:certificate-authority|client-certificate|client-key):\s*[\"']?([^\s\"']+)")
+CREDENTIAL_PATH = re.compile(r"(?:certificate-authority|client-certificate|client-key):\s*[\"']?([^\s\"']+)")
 TAG = re.compile(r"image: \S*:v?(\d+\.\d+\.\d+)")
-SETTINGS_OF_ETCD = re.compile(r"ETCD_[A-Z_]*(?:URLS|NAME|CLUSTER|CLUSTER_STATE|CLUSTER_TOKEN|FILE|DIR|BYTES|AUTH)$")
+ETCD_VARIABLE = re.compile(r"ETCD_[A-Z_]*(?:URLS|NAME|CLUSTER|CLUSTER_STATE|CLUSTER_TOKEN|FILE|DIR|BYTES|AUTH)$")
 
 
-def binaries(running: Iterable[Process], hashed: Callable[[str], str]) -> Json:
+def binaries(running: Iterable[Process], hash_file: Callable[[str], str]) -> Json:
     """Return path and SHA-256 of each component's binary, and of its command-line tools."""
     found = {}
     for process in running:
         path = link(process.path + "/exe")
-        found[process.name] = {"path": path, "sha256": hashed(process.path + "/exe")}
-        for other in BESIDE.get(process.name, ()):
+        found[process.name] = {"path": path, "sha256": hash_file(process.path + "/exe")}
+        for tool in TOOLS.get(process.name, ()):
             for directory in (os.path.dirname(path), "/usr/local/bin", "/usr/bin"):
-                beside = os.path.join(directory, other)
-                if other not in found and os.path.isfile(beside):
-                    found[other] = {"path": beside, "sha256": hashed(beside)}
+                tool_path = os.path.join(directory, tool)
+                if tool not in found and os.path.isfile(tool_path):
+                    found[tool] = {"path": tool_path, "sha256": hash_file(tool_path)}
     return found
 
 
@@ -69,14 +69,14 @@ def certificates(running: Iterable[Process]) -> Dict[str, List[str]]:
 
 def etcd_environment(process: Process) -> Dict[str, str]:
     variables = process.environment() if process.name == "etcd" else {}
-    return {name: value for name, value in variables.items() if SETTINGS_OF_ETCD.match(name)}
+    return {name: value for name, value in variables.items() if ETCD_VARIABLE.match(name)}
 
 
 def admin_kubeconfigs() -> Iterator[Json]:
     """Yield the kubeconfigs of administrators with the files that they name."""
-    for path in dict.fromkeys(path for pattern in ADMINS for path in sorted(glob.glob(pattern))):
+    for path in dict.fromkeys(path for pattern in ADMIN_KUBECONFIGS for path in sorted(glob.glob(pattern))):
         text = small_text(path)
-        files = {name: small_file(os.path.join(os.path.dirname(path), name)) for name in NAMED.findall(text)}
+        files = {name: small_file(os.path.join(os.path.dirname(path), name)) for name in CREDENTIAL_PATH.findall(text)}
         if text:
             yield {"path": path, "text": text, "files": {k: base64.b64encode(v).decode() for k, v in files.items()}}
 

@@ -16,8 +16,8 @@ from typing import Callable, Dict, Iterator, List, Optional, Set, Tuple
 
 from scaler.facts.scripts.common import (
     ESTABLISHED,
-    LARGEST,
-    SKIPPED,
+    MAX_CONFIG_BYTES,
+    SKIPPED_DIRECTORIES,
     Json,
     Process,
     components,
@@ -31,7 +31,7 @@ from scaler.facts.scripts.timeouts import scaled
 
 API_PORT = 6443
 # The maximum depth and number of files for each directory that is searched.
-DEPTH, FILES = 3, 2000
+MAX_DEPTH, MAX_FILES = 3, 2000
 # A home directory on NFS or a name server may never answer.
 SECONDS = 6.0
 COMMENT = re.compile(r"(^|\s)#.*", re.MULTILINE)
@@ -40,14 +40,14 @@ SERVER = re.compile(
     r"(?<![\w-])server[\"']?\s*:\s*[\"']?(https?://)?(?:[^\s/\"']*@)?(\[[0-9a-f:.]+\]|[a-z0-9._-]+)(:[0-9]+)?",
     re.IGNORECASE | re.ASCII,
 )
-NAMED = re.compile(r"kube_?config\w*[\"']?\s*[:=]\s*[\"']?(/[^\s\"',}]+)", re.IGNORECASE)
+KUBECONFIG_PATH = re.compile(r"kube_?config\w*[\"']?\s*[:=]\s*[\"']?(/[^\s\"',}]+)", re.IGNORECASE)
 
 
 def program(process: Process) -> Json:
     return {"name": process.name, "unit": process.unit(), "in_pod": process.in_pod()}
 
 
-def connected(running: List[Process], servers: List[str], port: int) -> Tuple[List[Json], Set[str]]:
+def outgoing_connections(running: List[Process], servers: List[str], port: int) -> Tuple[List[Json], Set[str]]:
     """Return the programs with a connection to one of ``servers``, and this host's addresses in all connections.
 
     The socket of a pod that uses a Service has the Service's address, so such a pod is left out.
@@ -55,14 +55,14 @@ def connected(running: List[Process], servers: List[str], port: int) -> Tuple[Li
     networks = {each.namespace("net"): each.pid for each in running}
     every = [each for pid in networks.values() for each in sockets(ESTABLISHED, pid)]
     wanted = {each.name: each.peer for each in every if each.peer in servers and each.peer_port == port}
-    found = []
+    connections = []
     for process in running if wanted else ():
         used = {wanted[name] for name in process.open_files() if name in wanted}
-        found += [{"server": server, "program": program(process)} for server in sorted(used)]
-    return found, {each.address for each in every}
+        connections += [{"server": server, "program": program(process)} for server in sorted(used)]
+    return connections, {each.address for each in every}
 
 
-def source_for(server: str) -> str:
+def source_address(server: str) -> str:
     """Return the address from which this host, and a pod behind its NAT, reaches ``server``; no packet is sent."""
     try:
         with socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, socket.SOCK_DGRAM) as probe:
@@ -72,7 +72,7 @@ def source_for(server: str) -> str:
         return ""
 
 
-def named_by(process: Process) -> Iterator[str]:
+def referenced_paths(process: Process) -> Iterator[str]:
     """Yield each argument of a process and each entry of its $KUBECONFIG as an absolute path, which may not exist."""
     paths = process.environment().get("KUBECONFIG", "").split(":")
     # A kubelet uses its bootstrap kubeconfig only to join.
@@ -82,21 +82,21 @@ def named_by(process: Process) -> Iterator[str]:
             yield os.path.normpath(os.path.join(link(process.path + "/cwd"), word))
 
 
-def below(place: str) -> Iterator[str]:
+def walk_files(place: str) -> Iterator[str]:
     """Yield ``place`` itself, then the files below it, within the limits on depth and number."""
     yield place
     count = 0
     for directory, names, files in os.walk(place):
-        deep = directory[len(place) :].count("/") >= DEPTH
-        names[:] = [] if deep else sorted(name for name in names if name not in SKIPPED)
+        deep = directory[len(place) :].count("/") >= MAX_DEPTH
+        names[:] = [] if deep else sorted(name for name in names if name not in SKIPPED_DIRECTORIES)
         for name in sorted(files):
             count += 1
-            if count > FILES:
+            if count > MAX_FILES:
                 return
             yield os.path.join(directory, name)
 
 
-def expanded(pattern: str) -> List[str]:
+def expand_pattern(pattern: str) -> List[str]:
     """Return the paths that match ``pattern``, in which ~ is the home directory of any user."""
     if not pattern.startswith("~/"):
         return sorted(glob.glob(pattern))
@@ -109,42 +109,42 @@ class Kubeconfigs:
     """The kubeconfigs that were found so far; a file with several paths is read once."""
 
     def __init__(self) -> None:
-        self.found: Dict[Tuple[int, int], Json] = {}
-        self.named: Dict[Tuple[int, int], List[str]] = {}
+        self.by_inode: Dict[Tuple[int, int], Json] = {}
+        self.references: Dict[Tuple[int, int], List[str]] = {}
         self.addresses: Dict[str, List[str]] = {}
         self.lookups: List[threading.Thread] = []
 
     def search(self, running: List[Process], places: List[str]) -> None:
         for process in running:
-            for path in named_by(process):
+            for path in referenced_paths(process):
                 for inner in self.add(path, process):
                     self.add(inner, process)
-        for path in (path for pattern in places for place in expanded(pattern) for path in below(place)):
+        for path in (path for pattern in places for place in expand_pattern(pattern) for path in walk_files(place)):
             self.add(path)
 
     def add(self, path: str, process: Optional[Process] = None) -> List[str]:
         """Record the file if it is a kubeconfig; return the kubeconfig paths that the file refers to."""
         root = process.path + "/root" if process else ""
         try:
-            about = os.stat(root + path)
-            if not (stat.S_ISREG(about.st_mode) and 0 < about.st_size <= LARGEST):
+            status = os.stat(root + path)
+            if not (stat.S_ISREG(status.st_mode) and 0 < status.st_size <= MAX_CONFIG_BYTES):
                 return []
         except (OSError, ValueError):
             return []
-        key = about.st_dev, about.st_ino
-        if key not in self.named:
+        key = status.st_dev, status.st_ino
+        if key not in self.references:
             text = "" if path.startswith(("/proc/", "/sys/")) else COMMENT.sub("", read_text(root + path))
-            self.named[key] = NAMED.findall(text)
+            self.references[key] = KUBECONFIG_PATH.findall(text)
             servers = SERVER.findall(text) if CLUSTERS.search(text) and "\0" not in text else []
             if servers:
                 urls = [(scheme or "https://") + host + port for scheme, host, port in servers]
-                self.found[key] = {"paths": [], "servers": urls, "programs": []}
+                self.by_inode[key] = {"paths": [], "servers": urls, "programs": []}
             for _, host, _ in servers:
                 self.resolve(host.strip("[]").lower())
-        if key in self.found:
-            self.found[key]["paths"].append(path)
-            self.found[key]["programs"] += [program(process)] if process else []
-        return self.named[key]
+        if key in self.by_inode:
+            self.by_inode[key]["paths"].append(path)
+            self.by_inode[key]["programs"] += [program(process)] if process else []
+        return self.references[key]
 
     def resolve(self, name: str) -> None:
         """Start to resolve ``name`` in a thread, with the host's resolver."""
@@ -172,7 +172,7 @@ def read(servers: List[str], port: int, places: List[str]) -> Json:
     api = components(own).get("kube-apiserver") or next(iter(own), None)
     api_port = int(flag(api.argv, "secure-port") or API_PORT) if api else None
     incoming = {(each.address, each.peer) for each in sockets(ESTABLISHED) if each.port == api_port}
-    outgoing, addresses = connected(running, servers, port)
+    outgoing, addresses = outgoing_connections(running, servers, port)
     files, end = Kubeconfigs(), time.monotonic() + scaled(SECONDS)
     search = start_thread(files.search, running, places)
     search.join(scaled(SECONDS))
@@ -182,8 +182,8 @@ def read(servers: List[str], port: int, places: List[str]) -> Json:
         "api_port": api_port,
         "incoming": sorted(incoming),
         "outgoing": outgoing,
-        "addresses": sorted(addresses.union(map(source_for, servers)) - {""}),
-        "kubeconfigs": [each for each in list(files.found.values()) if each["paths"]],
+        "addresses": sorted(addresses.union(map(source_address, servers)) - {""}),
+        "kubeconfigs": [each for each in list(files.by_inode.values()) if each["paths"]],
         "resolved": dict(files.addresses),
         "complete": not any(thread.is_alive() for thread in [search, *files.lookups]),
     }

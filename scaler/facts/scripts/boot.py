@@ -9,7 +9,7 @@ from typing import Dict, Iterable, Iterator, List, Optional
 
 from scaler.facts.scripts.common import (
     COMPONENTS,
-    PROGRAMS_IN,
+    SYSTEM_PATH,
     Json,
     output,
     processes,
@@ -65,12 +65,12 @@ def swaps() -> Iterator[str]:
 
 def sysctls(names: Iterable[str]) -> Dict[str, str]:
     """Return, for each sysctl that is 0 after a boot, the file that sets it last."""
-    found = {}
+    disabled_by = {}
     for path in (*configuration("/sysctl.d"), "/etc/sysctl.conf"):
         for key, _, value in (line.partition("=") for line in lines(path)):
             name = key.strip(" \t-").replace("/", ".").replace("ipv4.conf.all.forwarding", "ipv4.ip_forward")
-            found[name] = path if value.strip() == "0" else ""
-    return {name: found[name] for name in names if found.get(name)}
+            disabled_by[name] = path if value.strip() == "0" else ""
+    return {name: disabled_by[name] for name in names if disabled_by.get(name)}
 
 
 def blocked_modules() -> Dict[str, str]:
@@ -86,9 +86,9 @@ def rules() -> Dict[str, str]:
 
     iptables-save runs without ``-t``, so that it loads no kernel module.
     """
-    found = {"iptables": output("iptables-save"), "iptables-legacy": output("iptables-legacy-save")}
-    found.update({path: "\n".join(lines(path)) for unit, path in SAVED_RULES.items() if enabled(unit + ".service")})
-    tables = {name: re.findall(r"(?ms)^\*filter$(.*?)^COMMIT", content) for name, content in found.items()}
+    dumps = {"iptables": output("iptables-save"), "iptables-legacy": output("iptables-legacy-save")}
+    dumps.update({path: "\n".join(lines(path)) for unit, path in SAVED_RULES.items() if enabled(unit + ".service")})
+    tables = {name: re.findall(r"(?ms)^\*filter$(.*?)^COMMIT", content) for name, content in dumps.items()}
     return {name: table[0] for name, table in tables.items() if table}
 
 
@@ -116,7 +116,7 @@ def reboot_required() -> Optional[bool]:
     """Return whether the operating system asks for a reboot; None if it cannot report that."""
     if os.path.exists("/run/reboot-required") or os.path.exists("/run/reboot-needed"):
         return True
-    program = shutil.which("needs-restarting", path=PROGRAMS_IN)
+    program = shutil.which("needs-restarting", path=SYSTEM_PATH)
     if program:
         done = subprocess.run([program, "-r"], stdout=subprocess.PIPE, env=dict(os.environ, LC_ALL="C"))
         # dnf also exits with 1 after any error.
@@ -131,12 +131,12 @@ def unit_states(units: Iterable[str]) -> List[Dict[str, str]]:
     return [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in shown.split("\n\n")]
 
 
-def starts_at_boot(state: Dict[str, str], *seen: str) -> bool:
+def starts_at_boot(state: Dict[str, str], *visited: str) -> bool:
     """Return whether a unit is enabled, or is pulled in by another unit that starts at boot."""
     if state.get("UnitFileState") not in ("disabled", "static") or state["Id"] == "multi-user.target":
         return True
-    others = {name for key in STARTED_BY for name in state.get(key, "").split()}.difference(seen)
-    return bool(others) and any(starts_at_boot(each, state["Id"], *seen) for each in unit_states(others))
+    others = {name for key in STARTED_BY for name in state.get(key, "").split()}.difference(visited)
+    return bool(others) and any(starts_at_boot(each, state["Id"], *visited) for each in unit_states(others))
 
 
 def current(*, ask: bool) -> Json:

@@ -43,7 +43,7 @@ NOT_READ = re.compile(r"/(proc|sys|dev|var/log|etc/ssl/certs|etc/pki/(ca-trust|t
 SIGNING_KEY = re.compile(r"--cluster-signing[\w-]*-key-file[=\s]\s*[\"']?(/[^\s\"'\\]+)")
 NETWORK = "/etc/cni/net.d"
 # How many references are followed from file to file: script, environment file, configuration, kubeconfig, certificate.
-DEPTH = 5
+MAX_DEPTH = 5
 CLOCK_BOOTTIME = 7
 # The usual unit of each container runtime, by the name of its process.
 RUNTIMES = {"containerd": "containerd.service", "crio": "crio.service", "dockerd": "docker.service"}
@@ -82,53 +82,53 @@ def rewrite(text: str, change: Callable[[str], str]) -> str:
 
 
 def certificates_in(text: str) -> List[str]:
-    found: List[str] = []
+    blocks: List[str] = []
 
     def collect(block: str) -> str:
-        found.append(block)
+        blocks.append(block)
         return block
 
     rewrite(text, collect)
-    return found
+    return blocks
 
 
-def named_in(text: str, directory: str) -> List[str]:
+def referenced_paths(text: str, directory: str) -> List[str]:
     """Return the paths in ``text``, outside of comments; relative paths are resolved against ``directory``."""
     settings = re.sub(r"(?m)^[ \t]*[#;].*$", "", text)
     return [os.path.normpath(os.path.join(directory, path)) for path in PATH.findall(settings)]
 
 
-def named_by_network(directories: List[str]) -> List[str]:
+def cni_files(directories: List[str]) -> List[str]:
     """Return the paths of the active CNI configuration, the first by name, and of the files that it refers to."""
     every = sorted(path for each in directories for path in glob.glob(each + "/*"))
     paths = [path for path in every if path.endswith((".conf", ".conflist", ".json"))][:1]
     for path in paths:
         text = text_of(path)
         if not re.search("-----BEGIN|^#!", text):
-            named = set(named_in(text, os.path.dirname(path))).difference(paths)
+            named = set(referenced_paths(text, os.path.dirname(path))).difference(paths)
             paths += sorted(
                 each for each in named if os.path.isfile(each) and not each.endswith((".log", ".lock", ".pid"))
             )
     return paths
 
 
-def find_files(paths: Dict[str, List[str]], deepest: int = DEPTH) -> Json:
+def find_files(paths: Dict[str, List[str]], max_depth: int = MAX_DEPTH) -> Json:
     """Find each component's certificate files, following its configuration files; return them by real path.
 
     ``paths`` has the files to start from, by component. The key "" is for files that belong to no component.
     """
     files: Dict[str, Json] = {}
-    for user, own in paths.items():
-        waiting, seen = [(path, 0) for path in own], set()
+    for component, start_paths in paths.items():
+        waiting, visited = [(path, 0) for path in start_paths], set()
         for path, depth in waiting:
             real = os.path.realpath(path)
-            text = "" if real in seen or depth > deepest or NOT_READ.match(path) else text_of(real)
-            seen.add(real)
-            waiting += [(name, depth + 1) for name in named_in(text, os.path.dirname(path))]
+            text = "" if real in visited or depth > max_depth or NOT_READ.match(path) else text_of(real)
+            visited.add(real)
+            waiting += [(name, depth + 1) for name in referenced_paths(text, os.path.dirname(path))]
             blocks = certificates_in(text)
             if blocks:
                 file = {"path": path, "certificates": blocks, "modified": os.path.getmtime(real), "used_by": []}
-                files.setdefault(real, file)["used_by"] += [user] if user else []
+                files.setdefault(real, file)["used_by"] += [component] if component else []
     return files
 
 
@@ -238,7 +238,7 @@ def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> 
 
 def read(others: List[str], etcd_client: List[str]) -> Json:
     """Read the services with their certificates; ``etcd_client`` is a certificate and its key for a handshake."""
-    found, paths, keys = {}, {}, []
+    by_service, paths, keys = {}, {}, []
     runtimes = {*RUNTIMES.values(), *(each.unit() for each in processes(RUNTIMES) if each.on_host())}
     for name, unit, process, installed in services():
         argv = process.argv if process else []
@@ -247,21 +247,21 @@ def read(others: List[str], etcd_client: List[str]) -> Json:
         directory = link(process.path + "/cwd") if process else last(re.findall(r"WorkingDirectory=-?(/\S*)", text))
         # An argument may be a path with spaces.
         whole = [word.rpartition("=")[2] for word in argv]
-        paths[name] = named_in(text, directory or "/") + [path for path in whole if path.startswith("/")]
+        paths[name] = referenced_paths(text, directory or "/") + [path for path in whole if path.startswith("/")]
         if name == "kubelet":
             place = last(CERT_DIR.findall(text.replace("\n", " "))) or "/var/lib/kubelet/pki"
             paths[name] += [os.path.join(place, "kubelet-%s-current.pem" % use) for use in ("client", "server")]
         keys += SIGNING_KEY.findall(text)
-        found[name] = {
+        by_service[name] = {
             "unit": unit,
             "started": start_time(process) if process else 0,
             "runtimes": sorted(runtimes.intersection(restarted_with(unit))) if unit else [],
             "served": list(served(name, process, etcd_client)) if process and name in SERVERS else [],
         }
     # Skip the files in the CNI directory: the network's DaemonSet rewrites them at each start.
-    of_network = [path for path in named_by_network([NETWORK]) if not path.startswith(NETWORK)]
+    of_network = [path for path in cni_files([NETWORK]) if not path.startswith(NETWORK)]
     files = read_files(paths, [*others, *map(glob.escape, of_network)], RECORDS)
-    return dict(files, services=found, signing_keys=keys, of_network=of_network)
+    return dict(files, services=by_service, signing_keys=keys, of_network=of_network)
 
 
 def read_keys(paths: List[str]) -> Json:

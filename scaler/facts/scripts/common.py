@@ -18,14 +18,14 @@ Json = Dict[str, Any]
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 COMPONENTS = (*CONTROL_PLANE, "kubelet", "kube-proxy")
-PROGRAMS_IN = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 RECORDS = "/var/lib/scaler"
 # Directories that are not searched: the data of pods, and the caches of kubectl and pip.
-SKIPPED = ("pods", "plugins", "cache", "http-cache", "volumes")
+SKIPPED_DIRECTORIES = ("pods", "plugins", "cache", "http-cache", "volumes")
 CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 SERVER = re.compile(r"\bserver:\s*[\"']?(https?://[^\s\"',}]+)")
 # A file with more bytes is not read as a configuration file.
-LARGEST = 1 << 20
+MAX_CONFIG_BYTES = 1 << 20
 ESTABLISHED, LISTEN = "01", "0A"
 
 
@@ -49,7 +49,7 @@ def read_text(path: str) -> str:
 def small_file(path: str) -> bytes:
     """Return the content of a file; empty if it is unreadable, or too large to be a configuration file."""
     with contextlib.suppress(OSError, ValueError):
-        if os.path.getsize(path) <= LARGEST:
+        if os.path.getsize(path) <= MAX_CONFIG_BYTES:
             return read_bytes(path)
     return b""
 
@@ -60,14 +60,14 @@ def small_text(path: str) -> str:
 
 def digest(path: str) -> str:
     """Return the SHA-256 of a file; empty if it cannot be read."""
-    found = hashlib.sha256()
+    sha256 = hashlib.sha256()
     try:
         with open(path, "rb") as file:
-            for block in iter(lambda: file.read(LARGEST), b""):
-                found.update(block)
+            for block in iter(lambda: file.read(MAX_CONFIG_BYTES), b""):
+                sha256.update(block)
     except OSError:
         return ""
-    return found.hexdigest()
+    return sha256.hexdigest()
 
 
 def link(path: str) -> str:
@@ -79,12 +79,12 @@ def link(path: str) -> str:
 
 def claims() -> Dict[str, Dict[str, str]]:
     """Return the claim in each of scaler's receipts, by bundle name; a claim names the cluster that owns the files."""
-    found = {}
+    by_bundle = {}
     for path in glob.glob(RECORDS + "/*.json"):
         with contextlib.suppress(ValueError, AttributeError):
             claim = json.loads(read_text(path)).get("claim") or {}
-            found[os.path.basename(path)[: -len(".json")]] = {key: str(value) for key, value in claim.items()}
-    return found
+            by_bundle[os.path.basename(path)[: -len(".json")]] = {key: str(value) for key, value in claim.items()}
+    return by_bundle
 
 
 def output(*argv: str, seconds: float = 10, required: bool = False, with_errors: bool = False) -> str:
@@ -93,7 +93,7 @@ def output(*argv: str, seconds: float = 10, required: bool = False, with_errors:
     With ``required``, a timeout raises SubprocessError. With ``with_errors``, the result includes standard error, and
     is empty if the program fails.
     """
-    env = {"PATH": os.environ.get("PATH", os.defpath) + ":" + PROGRAMS_IN, "LC_ALL": "C"}
+    env = {"PATH": os.environ.get("PATH", os.defpath) + ":" + SYSTEM_PATH, "LC_ALL": "C"}
     err = subprocess.STDOUT if with_errors else subprocess.DEVNULL
     try:
         done = subprocess.run(
@@ -163,10 +163,10 @@ def components(among: Iterable[Process]) -> Dict[str, Process]:
     If several processes have the same name, prefer the process of NAME.service, then a process of any unit.
     """
     own = [each for each in among if each.on_host()]
-    found: Dict[str, Process] = {}
+    preferred: Dict[str, Process] = {}
     for each in sorted(own, key=lambda each: (each.unit() != each.name + ".service", not each.unit())):
-        found.setdefault(each.name, each)
-    return {each.name: found[each.name] for each in own}
+        preferred.setdefault(each.name, each)
+    return {each.name: preferred[each.name] for each in own}
 
 
 def pods(among: Iterable[Process]) -> Dict[str, List[str]]:
@@ -189,8 +189,8 @@ def endpoint(text: str) -> Tuple[str, int]:
     """Parse ADDRESS:PORT of /proc/net/tcp, where an address is 32-bit hex numbers in the host's byte order."""
     address, _, port = text.partition(":")
     words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
-    found = ipaddress.ip_address(struct.pack("=%dI" % len(words), *words))
-    return str(getattr(found, "ipv4_mapped", None) or found), int(port, 16)
+    ip = ipaddress.ip_address(struct.pack("=%dI" % len(words), *words))
+    return str(getattr(ip, "ipv4_mapped", None) or ip), int(port, 16)
 
 
 def sockets(state: str, pid: str = "self") -> Iterator[Socket]:
@@ -204,11 +204,11 @@ def sockets(state: str, pid: str = "self") -> Iterator[Socket]:
 def listeners() -> Dict[Socket, List[Process]]:
     """Return the sockets that listen, each with the processes that have it open."""
     by_name = {each.name: each for each in sockets(LISTEN)}
-    found: Dict[Socket, List[Process]] = {each: [] for each in by_name.values()}
+    owners: Dict[Socket, List[Process]] = {each: [] for each in by_name.values()}
     for process in processes():
         for name in by_name.keys() & process.open_files():
-            found[by_name[name]].append(process)
-    return found
+            owners[by_name[name]].append(process)
+    return owners
 
 
 def ports() -> Dict[int, str]:
@@ -218,7 +218,7 @@ def ports() -> Dict[int, str]:
     return {port: known.get(port, "") for port in sorted({each.port for each in found})}
 
 
-def trusting(
+def tls_context(
     ca: Optional[str] = None, ca_file: Optional[str] = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH
 ) -> ssl.SSLContext:
     """Return a TLS context that trusts the given CAs, or else the system's, and is as lenient as Kubernetes."""

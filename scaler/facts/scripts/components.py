@@ -47,7 +47,7 @@ CERT_DIR = re.compile(r"--cert-dir[= ]\s*[\"']?(/[^\s\"'\\]+)")
 VERSION = re.compile(r"\bv?(\d+\.\d+\.\d+[^\s,]*)")
 SERVING = re.compile(r"(?:tlsCertFile\"?:|--tls-cert-file[= ])\s*[\"']?(/[^\s\"'\\]+)")
 CLIENT = re.compile(r"client-certificate(-data)?:\s*[\"']?((?(1)(?:[A-Za-z0-9+/=]{4})+|[^\s\"',}]+))")
-RENEWS = re.compile(r"rotateCertificates\"?: *true|--rotate-certificates(?!=false)")
+ROTATION_ENABLED = re.compile(r"rotateCertificates\"?: *true|--rotate-certificates(?!=false)")
 
 
 def unit_files(name: str) -> List[Dict[str, str]]:
@@ -57,12 +57,12 @@ def unit_files(name: str) -> List[Dict[str, str]]:
         return []
     stem = name.rpartition(".")[0].split("-")
     levels = ["service.d"] + ["-".join(stem[:n]) + "-.service.d" for n in range(1, len(stem))] + [name + ".d"]
-    found = {}
+    by_name = {}
     for level in levels:
         for place in reversed(PLACES):
             for path in glob.glob(os.path.join(place, level, "*.conf")):
-                found[os.path.basename(path)] = path
-    drop_ins = [found[key] for key in sorted(found) if os.path.realpath(found[key]) != "/dev/null"]
+                by_name[os.path.basename(path)] = path
+    drop_ins = [by_name[key] for key in sorted(by_name) if os.path.realpath(by_name[key]) != "/dev/null"]
     return [{"path": path, "text": small_text(path)} for path in [fragment, *drop_ins]]
 
 
@@ -90,7 +90,7 @@ def api_server(text: str) -> Optional[Json]:
 def certificates(text: str) -> Dict[str, str]:
     """Return the certificates of a kubelet or kube-proxy that are not rotated automatically, by path; never keys."""
     found = {path: small_text(path) for path in SERVING.findall(text)}
-    for path in [] if RENEWS.search(text) else KUBECONFIG.findall(text):
+    for path in [] if ROTATION_ENABLED.search(text) else KUBECONFIG.findall(text):
         for embedded, value in CLIENT.findall(small_text(path)):
             found[path] = base64.b64decode(value).decode("latin-1") if embedded else small_text(value)
     return {path: pem for path, content in found.items() for pem in CERTIFICATE.findall(content)[:1]}
@@ -100,7 +100,7 @@ def version(path: str) -> str:
     return "".join(VERSION.findall(output(path, "--version"))[:1])
 
 
-def is_same(path: str, other: str) -> bool:
+def is_same_file(path: str, other: str) -> bool:
     try:
         return os.path.samefile(path, other)
     except OSError:
@@ -118,19 +118,23 @@ def describe(component: str, files: List[Dict[str, str]], running: Optional[Proc
         paths.add("/etc/containerd/config.toml")
     binaries = re.findall(r"(/[\w./-]*/%s)(?=[\s\"']|$)" % component, texts, re.MULTILINE)
     binary = last([path for path in binaries if not os.path.isdir(path)])
-    found = version(binary or process)
+    installed = version(binary or process)
     configs = {path: small_text(path) for path in sorted(paths) if os.path.isfile(path)}
-    of_node = "\n".join([*configs.values(), text]) if component in ("kubelet", "kube-proxy") else ""
+    node_settings = "\n".join([*configs.values(), text]) if component in ("kubelet", "kube-proxy") else ""
     return {
         "component": component,
         "files": files,
         "environment": environment,
         "configs": configs,
-        "api": api_server(of_node),
-        "certificates": certificates(of_node),
+        "api": api_server(node_settings),
+        "certificates": certificates(node_settings),
         "argv": argv,
-        "version": found,
-        "running": "" if not process else found if not binary or is_same(binary, process) else version(process),
+        "version": installed,
+        "running": ""
+        if not process
+        else installed
+        if not binary or is_same_file(binary, process)
+        else version(process),
     }
 
 

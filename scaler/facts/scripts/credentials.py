@@ -6,9 +6,9 @@ import os
 import re
 from typing import Iterator, List
 
-from scaler.facts.scripts.certificates import named_by_network
+from scaler.facts.scripts.certificates import cni_files
 from scaler.facts.scripts.common import (
-    SKIPPED,
+    SKIPPED_DIRECTORIES,
     Json,
     small_file,
 )
@@ -24,14 +24,14 @@ def paths(files: List[str], places: List[str]) -> Iterator[str]:
     yield from files
     for top in [found for pattern in places for found in sorted(glob.glob(pattern))]:
         for place, directories, names in os.walk(top):
-            directories[:] = [name for name in directories if name not in SKIPPED]
+            directories[:] = [name for name in directories if name not in SKIPPED_DIRECTORIES]
             for name in names:
                 yield os.path.join(place, name)
 
 
 def read(files: List[str], places: List[str]) -> Json:
     """Return the kubeconfigs and PEM files among ``files`` and below ``places``, with their secrets masked."""
-    found, of_network = {}, named_by_network([place for place in places if place.endswith("/cni/net.d")])
+    found, of_network = {}, cni_files([place for place in places if place.endswith("/cni/net.d")])
     for path in paths(files + of_network, places):
         with contextlib.suppress(UnicodeDecodeError):
             text = small_file(path).decode()

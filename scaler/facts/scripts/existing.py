@@ -16,7 +16,7 @@ from scaler.facts.scripts.common import (
     processes,
     read_text,
     server_version,
-    trusting,
+    tls_context,
 )
 from scaler.facts.scripts.timeouts import scaled
 
@@ -46,7 +46,7 @@ def probe_api(server: str, ca: str) -> Dict[str, bool]:
     unchecked, expired = ssl._create_unverified_context(), False
     contexts = [unchecked]
     if ca:
-        checked = trusting(ca)
+        checked = tls_context(ca)
         checked.check_hostname = False
         contexts.insert(0, checked)
     for context in contexts:

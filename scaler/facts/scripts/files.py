@@ -19,8 +19,8 @@ from typing import Dict, Iterator, List, Set, Tuple
 from scaler.facts.scripts.common import (
     CERTIFICATE,
     COMPONENTS,
-    LARGEST,
-    PROGRAMS_IN,
+    MAX_CONFIG_BYTES,
+    SYSTEM_PATH,
     Json,
     Process,
     components,
@@ -61,16 +61,16 @@ TUNING = (
 )
 PATH = re.compile(r"(?:^|[\s=\"',\[])[-+!@]?((?:/[\w.@+*-]+)+)", re.MULTILINE)
 # Settings that name a directory whose files are all collected.
-WHOLE = re.compile(
+DIRECTORY_SETTING = re.compile(
     r"(?:config_path|bin_dir\b|cni-bin-dir|config-dir|staticPodPath|pod-manifest-path)\W+?(/[\w./:@+-]+)"
 )
-WHOLE_LIST = re.compile(r"\b(?:bin_dirs|plugin_dirs|hooks_dir)\s*=\s*(\[[^\]]*)")
-NETWORKS = re.compile(r"(?:\bconf_dir|\bnetwork_dir|cni-conf-dir)\W+?(/[\w./@+-]+)")
-OF_THE_HOST = re.compile(
+DIRECTORY_LIST_SETTING = re.compile(r"\b(?:bin_dirs|plugin_dirs|hooks_dir)\s*=\s*(\[[^\]]*)")
+CNI_DIRECTORY = re.compile(r"(?:\bconf_dir|\bnetwork_dir|cni-conf-dir)\W+?(/[\w./@+-]+)")
+HOST_SPECIFIC = re.compile(
     r"/(proc|sys|dev|run|var/run|tmp|etc/ssl/certs|etc/pki|etc/ca-certificates)(/|$)"
     r"|/etc/(resolv\.conf|hosts|hostname|machine-id|fstab|localtime|os-release|passwd|group|shadow)$"
 )
-WRITTEN = re.compile(r"^/var/log/|\.(log|pid|lock|sock)$")
+RUNTIME_FILE = re.compile(r"^/var/log/|\.(log|pid|lock|sock)$")
 SECRET = re.compile(
     r"PRIVATE KEY|client-key-data|://[^/\s:@]+:[^/\s@]+@"
     # etcd's initial-cluster-token only names the cluster.
@@ -82,11 +82,11 @@ SECRET = re.compile(
 )
 # Sample values that installers and manuals write in place of a credential. A sample is one such word, or two joined by
 # a colon, and may be encoded in Base64.
-STAND_IN = (
+SAMPLE_WORD = (
     r"(?:<[a-z _-]+>|\$\{\w+\}|x{3,}|\*{3,}|(?:change|replace)[-_]?me"
     r"|(?:(?:my|your|example)[-_]?)?(?:user(?:[-_]?name)?|pass(?:word|wd)?|token|secret)(?:[-_]here)?)"
 )
-SAMPLE = re.compile("(?i)%s(?::%s)?" % (STAND_IN, STAND_IN))
+SAMPLE = re.compile("(?i)%s(?::%s)?" % (SAMPLE_WORD, SAMPLE_WORD))
 # A whole value: in quotes, the rest of a line, or the login in a URL.
 VALUE = re.compile(
     r"(?m)([:=][ \t\[]*\")([^\"\n]*)(?=\"(?:[\s,\]}]|$))|([:=][ \t\[]*')([^'\n]*)(?='(?:[\s,\]}]|$))"
@@ -96,7 +96,7 @@ ROUTE = re.compile(r"\bip (?:-4 )?route (?:add|replace) (\d+\.\d+\.\d+\.\d+)/\d+
 
 
 def text_of(path: str) -> str:
-    return read_bytes(path, LARGEST).decode("latin-1")
+    return read_bytes(path, MAX_CONFIG_BYTES).decode("latin-1")
 
 
 def query(*argv: str) -> str:
@@ -139,7 +139,7 @@ def package_of(path: str) -> str:
 
 
 @functools.lru_cache(maxsize=None)
-def replaced_in(package: str) -> List[str]:
+def modified_files(package: str) -> List[str]:
     """Return the names of the package's files that somebody has overwritten."""
     return re.findall(r"(?m)^..5.*/(.*)$", query("dpkg", "--verify", package) or query("rpm", "-V", package))
 
@@ -166,9 +166,9 @@ def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:
     """Yield the paths that do not belong to root, each with USER:GROUP."""
     for path in paths:
         with contextlib.suppress(KeyError, OSError):
-            found = os.stat(path)
-            if found.st_uid or found.st_gid:
-                yield path, "%s:%s" % (pwd.getpwuid(found.st_uid).pw_name, grp.getgrgid(found.st_gid).gr_name)
+            status = os.stat(path)
+            if status.st_uid or status.st_gid:
+                yield path, "%s:%s" % (pwd.getpwuid(status.st_uid).pw_name, grp.getgrgid(status.st_gid).gr_name)
 
 
 class Collector:
@@ -215,7 +215,7 @@ class Collector:
                 self.of_node and re.fullmatch(r"[\w.-]+\.service", other) and other.rpartition(".")[0] not in COMPONENTS
             ):
                 path = properties(other)["FragmentPath"]
-                if path and not (OF_THE_HOST.match(path) or package_of(path)):
+                if path and not (HOST_SPECIFIC.match(path) or package_of(path)):
                     self.add_unit(other, name, *parents)
         self.units.append(name)
         self.follow(unit["FragmentPath"] + " " + unit["DropInPaths"])
@@ -232,28 +232,28 @@ class Collector:
 
     def add(self, path: str, *, follow: bool = True) -> None:
         path = os.path.normpath(path)
-        if OF_THE_HOST.match(path) or any(path in each for each in (self.files, self.programs, self.packages)):
+        if HOST_SPECIFIC.match(path) or any(path in each for each in (self.files, self.programs, self.packages)):
             return
         if os.path.isdir(path):
             # nginx writes to logs below its prefix.
             self.directories.update(filter(os.path.isdir, (path, path + "/logs")))
-        elif WRITTEN.search(path):
+        elif RUNTIME_FILE.search(path):
             self.add(os.path.dirname(path))
         elif os.path.isfile(path):
             text = text_of(path)
-            runs = text.startswith(("\x7fELF", "#!"))
+            is_program = text.startswith(("\x7fELF", "#!"))
             # Kubernetes and etcd binaries are always copied: the current package may be newer than the cluster.
-            package = package_of(path) if runs and not os.path.basename(path).startswith(("kube", "etcd")) else ""
-            if package and os.path.basename(os.path.realpath(path)) not in replaced_in(package):
+            package = package_of(path) if is_program and not os.path.basename(path).startswith(("kube", "etcd")) else ""
+            if package and os.path.basename(os.path.realpath(path)) not in modified_files(package):
                 self.packages[path] = package
             elif text.startswith("\x7fELF"):
                 self.programs[path] = digest(path)
             else:
-                self.add_text(path, text, follow=follow and not runs)
+                self.add_text(path, text, follow=follow and not is_program)
 
     def add_text(self, path: str, text: str, *, follow: bool) -> None:
         is_kubeconfig = bool(re.search(r"\bclusters\"?:", text) and field("server", text))
-        secret = is_kubeconfig or "\0" in text or len(text) == LARGEST or has_secret(text)
+        secret = is_kubeconfig or "\0" in text or len(text) == MAX_CONFIG_BYTES or has_secret(text)
         secret = secret or bool(re.search("token|secret|passw|credential[^/]*$(?<!yaml)", os.path.basename(path)))
         self.files[path] = {
             "mode": "%04o" % (os.stat(path).st_mode & 0o777),
@@ -269,12 +269,12 @@ class Collector:
             self.follow(uncommented(text))
 
     def follow(self, text: str) -> None:
-        whole = [path for paths in WHOLE.findall(text) for path in paths.split(":")]
-        whole += PATH.findall(" ".join(WHOLE_LIST.findall(text))) if self.indirect else []
+        directories = [path for paths in DIRECTORY_SETTING.findall(text) for path in paths.split(":")]
+        directories += PATH.findall(" ".join(DIRECTORY_LIST_SETTING.findall(text))) if self.indirect else []
         if re.search(r"(?m)^kind: *Pod\b", text):
             # Only hostPath volumes are on the host; the other paths of a static pod are inside its containers.
-            whole, text = re.findall(r"hostPath:[\s{]+path: *[\"']?(/etc/(?!ssl|kubernetes\s)[\w./-]+)", text), ""
-        for path in whole:
+            directories, text = re.findall(r"hostPath:[\s{]+path: *[\"']?(/etc/(?!ssl|kubernetes\s)[\w./-]+)", text), ""
+        for path in directories:
             if not re.match(r"(/usr(/local)?)?(/s?bin)?/?$", path):
                 self.add_all(path)
         for pattern in PATH.findall(text):
@@ -290,7 +290,7 @@ class Collector:
             if programs and name not in self.units + self.setup_units and re.search(r"\b(%s)\b" % addresses, text):
                 self.add_unit(name)
                 self.setup_units.append(self.units.pop())
-                self.follow(shutil.which(programs[0], path=PROGRAMS_IN) or "")
+                self.follow(shutil.which(programs[0], path=SYSTEM_PATH) or "")
 
     def add_local_balancer(self) -> None:
         servers = " ".join(each["server"] for each in self.kubeconfigs.values())
@@ -304,7 +304,7 @@ class Collector:
         """Add the CNI's configuration, and the enabled units that set routes to pods."""
         pods = ipaddress.ip_network(min(pod_network.split(","), key=lambda each: ":" in each))
         texts = uncommented("\n".join(each["text"] or "" for each in self.files.values()))
-        for directory in NETWORKS.findall(texts) or ["/etc/cni/net.d"]:
+        for directory in CNI_DIRECTORY.findall(texts) or ["/etc/cni/net.d"]:
             self.add_all(directory)
         for name, text in enabled_services():
             if any(ipaddress.ip_address(each) in pods for each in ROUTE.findall(text)):
@@ -324,26 +324,26 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool,
     leave out the items that models of earlier releases lack: related units, lists of plugin directories, Docker's
     programs in other directories, and file owners.
     """
-    found = Collector(secrets=secrets, of_node="kubelet" in names, indirect=indirect)
+    collector = Collector(secrets=secrets, of_node="kubelet" in names, indirect=indirect)
     every = components(each for each in processes(names) if each.unit())
     running = {name: every[name] for name in names if name in every}
     for each in running.values():
-        found.add_service(each)
+        collector.add_service(each)
     if "kubelet" in running:
-        found.add_local_balancer()
+        collector.add_local_balancer()
         if pod_network:
-            found.add_network(pod_network)
-        found.add_api_rules()
-        found.add_tuning()
+            collector.add_network(pod_network)
+        collector.add_api_rules()
+        collector.add_tuning()
     for pattern in paths:
         for path in glob.glob(pattern):
-            found.add(path, follow=False)
+            collector.add(path, follow=False)
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
     return dict(
-        {key: value for key, value in vars(found).items() if key not in ("secrets", "of_node", "indirect")},
-        units=sorted(found.units, key=started_last.__contains__),
-        directories=sorted(found.directories),
-        owners=dict(owners([*found.files, *found.directories])) if indirect else {},
+        {key: value for key, value in vars(collector).items() if key not in ("secrets", "of_node", "indirect")},
+        units=sorted(collector.units, key=started_last.__contains__),
+        directories=sorted(collector.directories),
+        owners=dict(owners([*collector.files, *collector.directories])) if indirect else {},
         commands={name: command(each) for name, each in running.items()},
         hosts=text_of("/etc/hosts"),
     )

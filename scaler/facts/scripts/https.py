@@ -10,7 +10,7 @@ from typing import Dict, List, Sequence, Set, Tuple
 
 from scaler.facts.scripts.common import (
     Json,
-    trusting,
+    tls_context,
 )
 from scaler.facts.scripts.timeouts import limit_text, scaled
 from scaler.facts.scripts.tls import connect, handshake
@@ -93,7 +93,7 @@ def listen(
     ``files``, or one of the ``pinned`` certificates, which scaler has verified. etcd members that already know the new
     host request other paths: they are answered, but not counted.
     """
-    tls = trusting(None, files["ca_file"], ssl.Purpose.CLIENT_AUTH)
+    tls = tls_context(None, files["ca_file"], ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(files["certificate"], files["key"])
     for each in pinned:
         tls.load_verify_locations(cadata=each)

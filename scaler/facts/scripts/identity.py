@@ -14,7 +14,7 @@ from scaler.facts.scripts.common import (
     read_bytes,
 )
 
-MARKED_BYTES = 1 << 16
+CHECKSUM_BYTES = 1 << 16
 
 
 def paths(top: str) -> Iterator[str]:
@@ -24,23 +24,23 @@ def paths(top: str) -> Iterator[str]:
             yield os.path.join(place, name)
 
 
-def mark(path: str, status: os.stat_result) -> str:
+def checksum(path: str, status: os.stat_result) -> str:
     if stat.S_ISLNK(status.st_mode):
         return os.readlink(path)
     if not status.st_mode & stat.S_IROTH:
         return "private"
-    return "%d %x" % (status.st_size, zlib.crc32(read_bytes(path, MARKED_BYTES)))
+    return "%d %x" % (status.st_size, zlib.crc32(read_bytes(path, CHECKSUM_BYTES)))
 
 
 def read(places: List[str]) -> Json:
-    found = []
+    entries = []
     for path in {path for top in places for path in paths(top)}:
         try:
             status = os.lstat(path)
             if stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode):
-                found.append((-status.st_mtime, path, mark(path, status)))
+                entries.append((-status.st_mtime, path, checksum(path, status)))
         except OSError:
             continue
     # The most recently modified file comes first. Characters outside ASCII are escaped, as a name may not be UTF-8.
-    files = {ascii(path)[1:-1]: ascii(value) for _, path, value in sorted(found)}
+    files = {ascii(path)[1:-1]: ascii(value) for _, path, value in sorted(entries)}
     return {"hostname": socket.gethostname(), "files": files}

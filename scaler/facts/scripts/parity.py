@@ -14,7 +14,7 @@ import socket
 from typing import Callable, Dict, Iterable, List, Optional
 
 from scaler.facts.scripts.common import (
-    LARGEST,
+    MAX_CONFIG_BYTES,
     Json,
     components,
     output,
@@ -52,7 +52,7 @@ def without(text: str, words: Iterable[str]) -> str:
     return text
 
 
-def significant(data: bytes) -> str:
+def normalize(data: bytes) -> str:
     """Normalize a file for comparison: drop byte order mark, comments and trailing spaces, and sort CA bundles."""
     text = re.sub("^\xef\xbb\xbf", "", data.decode("latin-1"))
     blocks = [found.group(0).replace("\r", "") for found in BLOCK.finditer(text)]
@@ -70,10 +70,10 @@ def describe(path: str, data: bytes, own: List[str], listed: Lister) -> Json:
 
     The second digest ignores the host's ``own`` name and addresses in lines that set an address.
     """
-    if len(data) > LARGEST or b"\0" in data:
+    if len(data) > MAX_CONFIG_BYTES or b"\0" in data:
         return {"digests": [hashlib.sha256(data).hexdigest()] * 2, "names": {}}
     names: Dict[str, str] = {}
-    text, pem = significant(data), ""
+    text, pem = normalize(data), ""
     for _, kind, value in CREDENTIAL.findall(text):
         if kind == "certificate" and len(value) % 4 == 0:
             pem += certificates(base64.b64decode(value).decode("latin-1"))

@@ -6,22 +6,22 @@ import os
 import re
 from typing import List
 
-from scaler.facts.scripts.certificates import certificates_in, named_by_network
-from scaler.facts.scripts.common import LARGEST, Json
-from scaler.facts.scripts.files import WRITTEN, package_of, text_of
+from scaler.facts.scripts.certificates import certificates_in, cni_files
+from scaler.facts.scripts.common import MAX_CONFIG_BYTES, Json
+from scaler.facts.scripts.files import RUNTIME_FILE, package_of, text_of
 
 # A directory with more files than this limit is treated as data, not as configuration.
-MOST = 30
+MAX_FILES = 30
 
 
 def files_in(top: str) -> List[str]:
     if not os.path.isdir(top):
         return [top] if os.path.isfile(top) else []
     below = (os.path.join(place, name) for place, _, names in os.walk(top) for name in names)
-    paths = list(itertools.islice(below, MOST + 1))
-    if len(paths) > MOST or (paths and package_of(top)):
+    paths = list(itertools.islice(below, MAX_FILES + 1))
+    if len(paths) > MAX_FILES or (paths and package_of(top)):
         return [top]
-    return [path for path in paths if os.path.isfile(path) and not WRITTEN.search(path)]
+    return [path for path in paths if os.path.isfile(path) and not RUNTIME_FILE.search(path)]
 
 
 def describe(path: str, own_values: List[str]) -> Json:
@@ -29,7 +29,7 @@ def describe(path: str, own_values: List[str]) -> Json:
     words = r"(?<![A-Za-z0-9])(%s)(?![A-Za-z0-9])" % "|".join(map(re.escape, own_values))
     return {
         "digest": hashlib.sha256(text.encode("latin-1")).hexdigest(),
-        "installed": os.path.isdir(path) or len(text) == LARGEST or text.startswith("\x7fELF"),
+        "installed": os.path.isdir(path) or len(text) == MAX_CONFIG_BYTES or text.startswith("\x7fELF"),
         "is_pem": text.startswith("-----BEGIN"),
         "has_key": "PRIVATE KEY" in text,
         "certificates": certificates_in(text)[:10],
@@ -39,7 +39,7 @@ def describe(path: str, own_values: List[str]) -> Json:
 
 def read(networks: List[str], mounts: List[str], own_values: List[str]) -> Json:
     """Describe the files without their content; ``own_values`` are the node's name and addresses."""
-    named, mounted = named_by_network(networks), {top: files_in(top) for top in mounts}
+    named, mounted = cni_files(networks), {top: files_in(top) for top in mounts}
     paths = set(named).union(*mounted.values())
     return {"named": named, "mounted": mounted, "files": {path: describe(path, own_values) for path in paths}}
 

@@ -9,7 +9,7 @@ from itertools import chain
 from typing import Iterator, List
 
 from scaler.facts.scripts.boot import swap_units, zram_settings
-from scaler.facts.scripts.common import PROGRAMS_IN, Json, read_bytes
+from scaler.facts.scripts.common import SYSTEM_PATH, Json, read_bytes
 from scaler.facts.scripts.renewal import write
 from scaler.facts.scripts.system import state
 from scaler.facts.scripts.timeouts import scaled
@@ -26,7 +26,7 @@ LOCK_SECONDS = 600
 
 def run(argv: List[str]) -> Json:
     """Run a program; if it fails, return the command and the end of its output."""
-    env = {**os.environ, **UNATTENDED, "PATH": PROGRAMS_IN}
+    env = {**os.environ, **UNATTENDED, "PATH": SYSTEM_PATH}
     done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=env)
     end = " / ".join(done.stdout.decode(errors="replace").strip().splitlines()[-3:])
     return {"command": " ".join(map(shlex.quote, argv)), "output": end} if done.returncode else {}
@@ -34,14 +34,14 @@ def run(argv: List[str]) -> Json:
 
 def install(packages: List[str]) -> Iterator[Json]:
     unused = [unit for unit in DAEMONS if not any(state(unit))]
-    if shutil.which("apt-get", path=PROGRAMS_IN):
+    if shutil.which("apt-get", path=SYSTEM_PATH):
         # A failed update of the package lists is reported only if the installation fails too.
         update = run(["apt-get", "-qq", "update"])
         options = ["-o", "DPkg::Lock::Timeout=%d" % scaled(LOCK_SECONDS), "-o", "Dpkg::Options::=--force-confold"]
         failed = run(["apt-get", "-qq", *options, "install", "--no-remove", "--no-install-recommends", *packages])
         yield failed and (update or failed)
     else:
-        yield run(["dnf" if shutil.which("dnf", path=PROGRAMS_IN) else "yum", "install", "--assumeyes", *packages])
+        yield run(["dnf" if shutil.which("dnf", path=SYSTEM_PATH) else "yum", "install", "--assumeyes", *packages])
     yield from (run(["systemctl", "disable", "--now", unit]) for unit in unused if any(state(unit)))
 
 

@@ -14,7 +14,7 @@ from typing import Any, Dict, List, Tuple
 
 from scaler.facts.scripts.boot import read as read_boot
 from scaler.facts.scripts.common import (
-    PROGRAMS_IN,
+    SYSTEM_PATH,
     Json,
     claims,
     digest,
@@ -50,12 +50,12 @@ def sysctl(name: str) -> str:
 
 def space(path: str) -> Json:
     """Return free space and writability of the nearest existing directory at or above path."""
-    where, dangling = path, ""
-    while not os.path.isdir(where):
-        if os.path.islink(where) and not os.path.exists(where):
-            dangling = "%s -> %s" % (where, os.readlink(where))
-        where = os.path.dirname(where)
-    disk = os.statvfs(where)
+    directory, dangling = path, ""
+    while not os.path.isdir(directory):
+        if os.path.islink(directory) and not os.path.exists(directory):
+            dangling = "%s -> %s" % (directory, os.readlink(directory))
+        directory = os.path.dirname(directory)
+    disk = os.statvfs(directory)
     return {
         "path": path,
         "dangling": dangling,
@@ -63,26 +63,26 @@ def space(path: str) -> Json:
         "inodes": disk.f_files,
         "free_inodes": disk.f_favail,
         "noexec": bool(disk.f_flag & os.ST_NOEXEC),
-        "mount_point": output("findmnt", "--first-only", "-no", "TARGET", "--target", where).strip(),
-        "volatile": output("stat", "--file-system", "--format=%T", where).strip() in ("tmpfs", "ramfs"),
-        "closed": closed_directory(path),
+        "mount_point": output("findmnt", "--first-only", "-no", "TARGET", "--target", directory).strip(),
+        "volatile": output("stat", "--file-system", "--format=%T", directory).strip() in ("tmpfs", "ramfs"),
+        "closed": inaccessible_directory(path),
         "free": disk.f_bavail * disk.f_frsize,
-        "writable": not disk.f_flag & os.ST_RDONLY and os.access(where, os.W_OK),
+        "writable": not disk.f_flag & os.ST_RDONLY and os.access(directory, os.W_OK),
     }
 
 
-def closed_directory(path: str) -> str:
+def inaccessible_directory(path: str) -> str:
     """Return a directory at or above ``path`` that the user etcd cannot enter; empty if there is none.
 
     /var/lib/etcd itself is skipped, because that user will own it.
     """
-    where = os.path.realpath(path)
-    where = os.path.dirname(where) if path == "/var/lib/etcd" else where
-    while where != "/":
-        if os.path.isdir(where) and not os.stat(where).st_mode & stat.S_IXOTH:
-            if not output("runuser", "-u", "etcd", "--", "ls", "-d", where + "/."):
-                return where
-        where = os.path.dirname(where)
+    directory = os.path.realpath(path)
+    directory = os.path.dirname(directory) if path == "/var/lib/etcd" else directory
+    while directory != "/":
+        if os.path.isdir(directory) and not os.stat(directory).st_mode & stat.S_IXOTH:
+            if not output("runuser", "-u", "etcd", "--", "ls", "-d", directory + "/."):
+                return directory
+        directory = os.path.dirname(directory)
     return ""
 
 
@@ -117,17 +117,17 @@ def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
     settings = text("/boot/config-" + release)
     with contextlib.suppress(OSError, EOFError), gzip.open("/proc/config.gz", "rt") as file:
         settings = file.read()
-    inside = set(re.findall(r"^CONFIG_(\w+)=y$", settings, re.MULTILINE))
+    built_in = set(re.findall(r"^CONFIG_(\w+)=y$", settings, re.MULTILINE))
     listed = "/lib/modules/%s/modules." % release
     loadable = "" if text("/proc/sys/kernel/modules_disabled") == "1" else text(listed + "dep")
     files = text(listed + "builtin") + "\n" + loadable
     names = {os.path.basename(line.split(":")[0]).split(".")[0].replace("-", "_") for line in files.splitlines()}
-    found = {}
+    states = {}
     for name, symbol in symbols.items():
-        there = symbol in inside or name in names or os.path.isdir("/sys/module/" + name)
+        there = symbol in built_in or name in names or os.path.isdir("/sys/module/" + name)
         known = bool(settings) or os.path.exists(listed + "dep")
-        found[name] = "there" if there else "absent" if known else "unknown"
-    return found
+        states[name] = "there" if there else "absent" if known else "unknown"
+    return states
 
 
 def links() -> List[Json]:
@@ -167,7 +167,7 @@ def read(**request: Any) -> Json:
     own = [
         n for n in os.listdir("/sys/class/net") if n != "lo" and not n.startswith(("cni", "veth", "kube-", "docker"))
     ]
-    containerd, receipts = shutil.which("containerd", path=PROGRAMS_IN), claims()
+    containerd, receipts = shutil.which("containerd", path=SYSTEM_PATH), claims()
     return {
         "hostname": socket.gethostname(),
         "machine_id": text("/etc/machine-id"),
@@ -200,7 +200,7 @@ def read(**request: Any) -> Json:
         "files": [path for path in request["files"] if os.path.exists(path)],
         "nft": re.sub(r"^nftables v| .*", "", output("nft", "--version")),
         "modules": kernel_modules(request["modules"]),
-        "programs": [name for name in request["programs"] if shutil.which(name, path=PROGRAMS_IN)],
+        "programs": [name for name in request["programs"] if shutil.which(name, path=SYSTEM_PATH)],
         "links": links(),
         "active": [name for name in request["units"] if output("systemctl", "is-active", name) == "active\n"],
         "time": time.time(),

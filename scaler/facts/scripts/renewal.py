@@ -63,13 +63,13 @@ def receipts(records: str) -> List[str]:
 
 def unedited_names(path: str, records: str) -> List[str]:
     """Return the names under which scaler has installed the file ``path``, unless it was edited since."""
-    written, found = load(os.path.join(records, "written")).get("files", {}), os.stat(path)
+    written, status = load(os.path.join(records, "written")).get("files", {}), os.stat(path)
     listed = {name: os.path.getmtime(each) for each in receipts(records) for name in load(each).get("files", ())}
 
     def is_unedited(name: str) -> bool:
         if name in written:
             return bool(written[name]["sha256"] == digest(path))
-        return found.st_mtime <= listed[name] and found.st_ctime <= listed[name] + RENAME_SECONDS
+        return status.st_mtime <= listed[name] and status.st_ctime <= listed[name] + RENAME_SECONDS
 
     return [name for name in listed if os.path.realpath(name) == path and is_unedited(name)]
 
@@ -97,7 +97,7 @@ def update_records(record: Json, records: str) -> None:
         store(path, {"version": 1, "files": written})
 
 
-def like(block: str, pem: str) -> str:
+def format_like(block: str, pem: str) -> str:
     """Return ``pem`` with the line ends and the indentation of ``block``."""
     rest = block[len("-----BEGIN CERTIFICATE-----") :]
     return (rest[: len(rest) - len(rest.lstrip())] or "\n").join(pem.strip().splitlines())
@@ -130,7 +130,7 @@ def replace(run: str, paths: List[str], renewed: Dict[str, Json], records: str =
         wanted = renewed.get(fingerprint(block))
         if wanted is None:
             return block
-        new = like(block, wanted["pem"])
+        new = format_like(block, wanted["pem"])
         record["changes"].append({"run": run, "path": path, "old": block, "new": new, "ends": wanted["ends"]})
         return new
 

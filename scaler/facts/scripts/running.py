@@ -26,7 +26,7 @@ from scaler.facts.scripts.common import (
 )
 from scaler.facts.scripts.timeouts import scaled
 
-NAMED = re.compile(r"[:=]\s*[\"']?(/[-._/A-Za-z0-9]+\.(?:crt|pem))")
+CERTIFICATE_PATH = re.compile(r"[:=]\s*[\"']?(/[-._/A-Za-z0-9]+\.(?:crt|pem))")
 INLINE = re.compile(r"client-certificate-data:\s*[\"']?([A-Za-z0-9+/=]+)")
 # Fields of kube-proxy's configuration, which scaler and similar installers write as YAML with one key on each line.
 MODE = re.compile(r"^mode:\s*[\"']?(\w*)", re.MULTILINE)
@@ -43,12 +43,12 @@ def paths_in(argv: List[str]) -> List[str]:
 
 def certificates(argv: List[str]) -> Iterator[Tuple[str, str]]:
     """Yield path and PEM of each certificate in the files of a command line, following references two levels deep."""
-    todo, seen = [(path, 0) for path in paths_in(argv)], set()
+    todo, visited = [(path, 0) for path in paths_in(argv)], set()
     while todo:
         path, depth = todo.pop(0)
-        if path in seen:
+        if path in visited:
             continue
-        seen.add(path)
+        visited.add(path)
         text = small_text(path)
         blocks = CERTIFICATE.findall(text)
         for inline in INLINE.findall(text):
@@ -57,7 +57,7 @@ def certificates(argv: List[str]) -> Iterator[Tuple[str, str]]:
         for block in blocks:
             yield path, block
         if depth < 2 and not blocks:
-            todo += [(name, depth + 1) for name in NAMED.findall(text)]
+            todo += [(name, depth + 1) for name in CERTIFICATE_PATH.findall(text)]
             todo += [(name, depth + 1) for name in re.findall(r"kubeconfig:\s*[\"']?(/\S+?)[\"']?\s", text)]
 
 
@@ -114,16 +114,16 @@ def read(etcd: List[str]) -> Json:
     every = [each for each in processes(COMPONENTS) if each.on_host()]
     running = components(every)
     argv = {name: each.argv for name, each in running.items()}
-    found: Dict[str, List[str]] = {}
+    pems: Dict[str, List[str]] = {}
     for path, block in (pair for each in every for pair in certificates(each.argv)):
-        if block not in found.setdefault(path, []):
-            found[path].append(block)
+        if block not in pems.setdefault(path, []):
+            pems[path].append(block)
     if "etcd" in running and etcd:
         with contextlib.suppress(OSError, ValueError):
-            found[etcd[0] + ":2379"] = [served_certificate(etcd[0], 2379, etcd[1], etcd[2])]
-    of_etcd = argv.get("etcd", [])
-    quota = running["etcd"].environment().get("ETCD_QUOTA_BACKEND_BYTES", "") if of_etcd else ""
-    etcd_settings = ["quota-backend-bytes=" + quota, *of_etcd, *map(small_text, paths_in(of_etcd))]
+            pems[etcd[0] + ":2379"] = [served_certificate(etcd[0], 2379, etcd[1], etcd[2])]
+    etcd_argv = argv.get("etcd", [])
+    quota = running["etcd"].environment().get("ETCD_QUOTA_BACKEND_BYTES", "") if etcd_argv else ""
+    etcd_settings = ["quota-backend-bytes=" + quota, *etcd_argv, *map(small_text, paths_in(etcd_argv))]
     kubeconfigs = {name: kubeconfig(argv[name]) for name in ("kubelet", "kube-proxy") if name in argv}
     api_port = int(flag(argv.get("kube-apiserver", []), "secure-port") or 6443)
     proxy, mode = running.get("kube-proxy"), proxy_mode()
@@ -131,7 +131,7 @@ def read(etcd: List[str]) -> Json:
     configured_mode, scheduler = proxy_settings(proxy.argv if proxy else failing)
     return {
         "components": argv,
-        "certificates": found,
+        "certificates": pems,
         "quota": int(last(QUOTA.findall("\n".join(etcd_settings))) or 0),
         "etcd_listens": any(each.port == 2379 for each in sockets(LISTEN)),
         "api_connections": sorted({(s.address, s.peer) for s in sockets(ESTABLISHED) if s.port == api_port}),

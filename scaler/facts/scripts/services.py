@@ -20,11 +20,11 @@ from functools import partial
 from typing import Callable, Dict, Iterable, List, Optional, Tuple
 
 from scaler.facts.scripts.common import (
-    LARGEST,
+    MAX_CONFIG_BYTES,
     Json,
     output,
     read_text,
-    trusting,
+    tls_context,
 )
 from scaler.facts.scripts.timeouts import scaled
 
@@ -120,10 +120,12 @@ def proxy_for(url: str, variables: Variables) -> Tuple[str, str]:
 
 def fetch(url: str, variables: Variables, headers: Dict[str, str], *, verify: bool) -> bytes:
     proxy = proxy_for(url, variables)[0]
-    context = trusting() if verify else ssl._create_unverified_context()
+    context = tls_context() if verify else ssl._create_unverified_context()
     proxies = urllib.request.ProxyHandler({url.partition(":")[0]: proxy} if proxy else {})
     opener = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=context))
-    return bytes(opener.open(urllib.request.Request(url, headers=headers), timeout=scaled(SECONDS)).read(LARGEST))  # noqa: S310
+    return bytes(
+        opener.open(urllib.request.Request(url, headers=headers), timeout=scaled(SECONDS)).read(MAX_CONFIG_BYTES)  # noqa: S310
+    )
 
 
 def attempt(target: str, url: str, variables: Variables, action: Callable[[], object]) -> Json:

@@ -44,17 +44,17 @@ def may_lower_oom_score() -> bool:
     return bool(query("sh", "-c", "echo 0 > /proc/$$/oom_score_adj && echo -998 > /proc/$$/oom_score_adj && echo yes"))
 
 
-def service_ports(name: str, seen: Tuple[str, ...] = ()) -> List[str]:
+def service_ports(name: str, visited: Tuple[str, ...] = ()) -> List[str]:
     """Return the ports and protocols of a service of firewalld."""
     xml = next(filter(None, (read_text("%s/services/%s.xml" % (top, name)) for top in FIREWALLD)), "")
-    found = []
+    ports = []
     for tag, rest in re.findall(r"<(port|protocol|include)\s([^>]*)>", re.sub(r"(?s)<!--.*?-->", "", xml)):
-        given = dict(re.findall(r"""(\w+)=["']([^"']*)""", rest))
+        attributes = dict(re.findall(r"""(\w+)=["']([^"']*)""", rest))
         if tag != "include":
-            found.append("/".join(filter(None, map(given.get, ("port", "protocol", "value")))))
-        elif given.get("service", "") not in (*seen, name):
-            found += service_ports(given.get("service", ""), (*seen, name))
-    return found
+            ports.append("/".join(filter(None, map(attributes.get, ("port", "protocol", "value")))))
+        elif attributes.get("service", "") not in (*visited, name):
+            ports += service_ports(attributes.get("service", ""), (*visited, name))
+    return ports
 
 
 def zones(listing: str) -> List[Json]:

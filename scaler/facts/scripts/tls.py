@@ -17,7 +17,7 @@ from scaler.facts.scripts.common import (
     Json,
     output,
     read_text,
-    trusting,
+    tls_context,
 )
 from scaler.facts.scripts.timeouts import scaled
 
@@ -38,7 +38,7 @@ def connect(
     key: str = "",
 ) -> ssl.SSLSocket:
     """Connect to a server whose certificate is from the CA and is valid for ``name``, by default for ``address``."""
-    name, context = name or address, trusting(ca or None, ca_file or None)
+    name, context = name or address, tls_context(ca or None, ca_file or None)
     if certificate:
         context.load_cert_chain(certificate, key)
     try:

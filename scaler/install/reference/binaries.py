@@ -54,12 +54,12 @@ def architecture_errors(
     machines = on_each(hosts if wanted else (), lambda host: ssh.run(host, ["uname", "-m"], timeout=20).out.strip())
     return {
         name: PreflightError(
-            f"is {found}, but it would get the programs of {source}, which are for {wanted}",
-            hint=f"use an {wanted} host, or a reference that is {found}",
+            f"is {actual}, but it would get the programs of {source}, which are for {wanted}",
+            hint=f"use an {wanted} host, or a reference that is {actual}",
         )
         for name, machine in machines.items()
         # Preflight reports a host that does not answer.
-        if not isinstance(machine, ScalerError) and (found := ARCHITECTURES.get(machine, machine)) != wanted
+        if not isinstance(machine, ScalerError) and (actual := ARCHITECTURES.get(machine, machine)) != wanted
     }
 
 

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 _OVERRIDE = re.compile(r"(?i)(hostname.?override\W+)\{\{ scaler\.node_ip \}\}")
 # Lines in which a node's name is expected. The pattern is used only if there is no second worker to compare with.
-_NAMING = re.compile(r"(?i)hostname|node.?name|kubeconfig|\.(pem|crt|key)\b")
+_NODE_NAME_LINE = re.compile(r"(?i)hostname|node.?name|kubeconfig|\.(pem|crt|key)\b")
 _CRI_SOCKET = "kubeadm.alpha.kubernetes.io/cri-socket"
 
 
@@ -60,9 +60,9 @@ def build(
             model = _Builder(worker, [each for each in workers if each is not worker], common).model(control_plane)
         except ValidationError as e:
             raise PreflightError(input_error(f"the model of {worker.node.name}", e).message) from e
-        found = {each.node.name: list(differences(model, each)) for each in workers}
-        verified = tuple(name for name, lines in found.items() if not lines)
-        undecided = () if reference else tuple(line for lines in found.values() for line in lines)
+        by_node = {each.node.name: list(differences(model, each)) for each in workers}
+        verified = tuple(name for name, lines in by_node.items() if not lines)
+        undecided = () if reference else tuple(line for lines in by_node.values() for line in lines)
         models.append(model.model_copy(update={"verified": verified, "undecided": undecided}))
         if 2 * len(verified) > len(workers):
             break
@@ -76,18 +76,18 @@ class _Builder:
         self._worker, self._others = worker, others
         # A line that another worker has too gets no placeholder, even if it contains this node's name, as a list of all
         # nodes or a certificate may.
-        self._shared = {line for each in others for line in (*each.lines, *each.found.files, *each.found.directories)}
+        self._shared = {line for each in others for line in (*each.lines, *each.setup.files, *each.setup.directories)}
         self._shared.update(common)
 
     def model(self, control_plane: ControlPlane) -> WorkerModel:
-        worker, general = self._worker, self._general
-        files = {general(path): file for path, file in sorted(worker.files.items())}
+        worker, generalize = self._worker, self._generalize
+        files = {generalize(path): file for path, file in sorted(worker.files.items())}
         marks = node_marks.shared([each.node for each in (worker, *self._others)])
         model = WorkerModel(
             version=1,
             reference=worker.node.name,
-            setup_units=worker.found.setup_units,
-            units=worker.found.units,
+            setup_units=worker.setup.setup_units,
+            units=worker.setup.units,
             kubelet=self._kubelet(),
             kube_proxy=self._proxy(),
             control_plane=control_plane,
@@ -96,19 +96,19 @@ class _Builder:
             annotations={key: value for key, value in worker.node.metadata.annotations.items() if key == _CRI_SOCKET},
             hosts=tuple(
                 line
-                for line in worker.found.host_entries
-                if all(line in each.found.host_entries for each in self._others)
+                for line in worker.setup.host_entries
+                if all(line in each.setup.host_entries for each in self._others)
             ),
-            directories=tuple(map(general, worker.found.directories)),
-            packages=worker.found.packages,
-            programs={path: Program(sha256=digest) for path, digest in sorted(worker.found.programs.items())},
+            directories=tuple(map(generalize, worker.setup.directories)),
+            packages=worker.setup.packages,
+            programs={path: Program(sha256=digest) for path, digest in sorted(worker.setup.programs.items())},
             files={
                 path: ModelFile(mode=file.mode, secret=file.text is None, crlf="\r\n" in (file.text or ""))
                 for path, file in files.items()
             },
             texts={path: "\n".join(self._lines(file.text)) for path, file in files.items() if file.text is not None},
-        ).with_nodes(name for each in (worker, *self._others) for name in (each.node.name, *each.found.node_names))
-        owners = {general(path): known_owner(model, owner) for path, owner in sorted(worker.found.owners.items())}
+        ).with_nodes(name for each in (worker, *self._others) for name in (each.node.name, *each.setup.node_names))
+        owners = {generalize(path): known_owner(model, owner) for path, owner in sorted(worker.setup.owners.items())}
         return model.model_copy(update={"owners": {path: owner for path, owner in owners.items() if owner}})
 
     def _lines(self, text: str) -> Iterator[str]:
@@ -116,19 +116,19 @@ class _Builder:
         for line in text.split("\n"):
             route = self._worker.route(line)
             if not route:
-                yield self._general(line)
+                yield self._generalize(line)
             elif (ipv6 := ":" in route[0]) not in families:
                 families.add(ipv6)
-                yield self._own(with_placeholders(line, peer_values(*route)))
+                yield self._insert_placeholders(with_placeholders(line, peer_values(*route)))
 
-    def _general(self, line: str) -> str:
+    def _generalize(self, line: str) -> str:
         return (
             line
             if line in self._shared or is_backend(line)
-            else self._own(line, named=bool(self._others or _NAMING.search(line)))
+            else self._insert_placeholders(line, named=bool(self._others or _NODE_NAME_LINE.search(line)))
         )
 
-    def _own(self, text: str, *, named: bool = True) -> str:
+    def _insert_placeholders(self, text: str, *, named: bool = True) -> str:
         values = self._worker.values
         # A Node may be named by its address.
         name = values.node_name if named and values.node_name != values.node_ip else ""
@@ -141,15 +141,15 @@ class _Builder:
         paths = {flag.replace("-", "_"): worker.setting(flag) for flag in ("config", "cert-dir", "root-dir")}
         return Kubelet.model_validate(
             {
-                "kubeconfig": self._general(path),
-                "server": self._own(worker.found.kubeconfigs[path].server, named=False),
+                "kubeconfig": self._generalize(path),
+                "server": self._insert_placeholders(worker.setup.kubeconfigs[path].server, named=False),
                 "user": f"system:node:{placeholder('node_name')}",
                 "group": "system:nodes",
                 "serving": self._serving(),
                 "requests_serving": worker.setting("rotate-server-certificates", "serverTLSBootstrap", bare="true")
                 == "true",
                 "uses_hostname": not worker.setting("hostname-override"),
-                **{field: self._general(path.rstrip("/")) for field, path in paths.items() if path},
+                **{field: self._generalize(path.rstrip("/")) for field, path in paths.items() if path},
             }
         )
 
@@ -157,28 +157,28 @@ class _Builder:
         certificate, key = self._worker.serving
         if not certificate:
             return None
-        file = self._worker.found.files.get(certificate)
-        names = [self._own(name) for name in alternative_names((file and file.text) or "")]
+        file = self._worker.setup.files.get(certificate)
+        names = [self._insert_placeholders(name) for name in alternative_names((file and file.text) or "")]
         # A certificate that all nodes share has all their names. Drop the other nodes' names, so that a new node cannot
         # pose as them.
         own = [name for name in names if "{{" in name or name in {"127.0.0.1", "::1", "localhost"}]
         every = dict.fromkeys([*own, placeholder("node_name"), placeholder("node_ip")])
-        return Serving(certificate=self._general(certificate), key=self._general(key), names=tuple(every))
+        return Serving(certificate=self._generalize(certificate), key=self._generalize(key), names=tuple(every))
 
     def _proxy(self) -> Client | None:
         path = self._worker.kubeconfig("kube-proxy")
-        found = self._worker.found.kubeconfigs.get(path)
-        if found is None or path == self._worker.kubeconfig("kubelet"):
+        kubeconfig = self._worker.setup.kubeconfigs.get(path)
+        if kubeconfig is None or path == self._worker.kubeconfig("kubelet"):
             return None
-        user, groups = identity(found.certificate)
+        user, groups = identity(kubeconfig.certificate)
         if "proxy" not in user or "system:masters" in groups:
             # kube-proxy uses a token or an administrator's certificate. Use system:kube-proxy instead, which has the
             # necessary rights in every cluster.
             user, groups = "system:kube-proxy", []
         return Client(
-            kubeconfig=self._general(path),
-            server=self._own(found.server, named=False),
-            user=self._own(user),
+            kubeconfig=self._generalize(path),
+            server=self._insert_placeholders(kubeconfig.server, named=False),
+            user=self._insert_placeholders(user),
             group="".join(groups[:1]),
         )
 
@@ -199,23 +199,27 @@ def differences(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
 
     Routes to other nodes, load balancer backends and the certificate rotation that scaler enables are ignored.
     """
-    found = (each for check in (_files, _programs, _servers, _owners, _others) for each in check(model, worker))
-    return (f"{worker.node.name}: {path}: {what}" for path, what in found)
+    found = (
+        each
+        for check in (_file_differences, _program_differences, _server_differences, _owner_differences, _extra_files)
+        for each in check(model, worker)
+    )
+    return (f"{worker.node.name}: {path}: {reason}" for path, reason in found)
 
 
-def _files(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
+def _file_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     plain, renewed = (each.rendered(worker.values, {}) for each in (model, with_renewal(model)))
     for name, file in model.files.items():
         path = worker.values.fill(name)
-        found = worker.files.get(path)
-        if not file.compare or (found and file.secret):
+        actual = worker.files.get(path)
+        if not file.compare or (actual and file.secret):
             continue
-        if found is None or found.text is None:
-            yield path, "has a secret, unlike the model's" if found else "is missing"
+        if actual is None or actual.text is None:
+            yield path, "has a secret, unlike the model's" if actual else "is missing"
             continue
         lines, *allowed = (
             [line for line in text.split("\n") if not (worker.route(line) or is_backend(line))]
-            for text in (found.text, plain[name], renewed[name])
+            for text in (actual.text, plain[name], renewed[name])
         )
         if lines not in allowed:
             has, wanted = next(pair for pair in zip_longest(lines, allowed[0]) if pair[0] != pair[1])
@@ -226,32 +230,32 @@ def _quoted(line: str | None) -> str:
     return repr(readable(line)[:200]) if line else "nothing" if line is None else "an empty line"
 
 
-def _programs(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
+def _program_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     for path, program in model.programs.items():
-        digest = worker.found.programs.get(path)
-        if program.compare and digest != program.sha256 and path not in worker.found.packages:
+        digest = worker.setup.programs.get(path)
+        if program.compare and digest != program.sha256 and path not in worker.setup.packages:
             yield path, f"is another build (SHA-256 {digest})" if digest else "is missing"
 
 
-def _servers(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
+def _server_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     for client in filter(None, (model.kubelet, model.kube_proxy)):
         path = worker.values.fill(client.kubeconfig)
-        found = worker.found.kubeconfigs.get(path)
-        if found and found.server != worker.values.fill(client.server) and client.kubeconfig not in model.ignored:
-            yield path, f"names {found.server} where the model has {client.server}"
+        actual = worker.setup.kubeconfigs.get(path)
+        if actual and actual.server != worker.values.fill(client.server) and client.kubeconfig not in model.ignored:
+            yield path, f"names {actual.server} where the model has {client.server}"
 
 
-def _owners(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
+def _owner_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     """Yield the files that a unit's user could not read on a new node."""
     listed = set(map(worker.values.fill, (*model.owners, *model.ignored)))
-    for path, file in worker.found.files.items():
-        private = path in worker.found.kubeconfigs or not int(file.mode, 8) & stat.S_IROTH
-        owner = worker.found.owners.get(path)
+    for path, file in worker.setup.files.items():
+        private = path in worker.setup.kubeconfigs or not int(file.mode, 8) & stat.S_IROTH
+        owner = worker.setup.owners.get(path)
         if owner and private and path not in listed and known_owner(model, owner):
             yield path, f"belongs to {owner} where the model has root"
 
 
-def _others(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
+def _extra_files(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     known = {worker.values.fill(path) for path in (*model.files, *model.programs, *model.packages, *model.ignored)}
-    unknown = (path for path in (*worker.files, *worker.found.programs) if path not in known)
+    unknown = (path for path in (*worker.files, *worker.setup.programs) if path not in known)
     return ((path, "is not in the model") for path in unknown if not OPTIONAL.match(path))

@@ -85,7 +85,9 @@ def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
     if client.endswith("docker") and "@" in image:
         # docker load does not restore the digest by which a pod would name the image.
         return ""
-    result = ssh.run(host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _full(image)])
+    result = ssh.run(
+        host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _qualified_name(image)]
+    )
     if "exported" not in result.err.splitlines():
         return ""
     archive = base64.b64decode(result.out)
@@ -94,7 +96,7 @@ def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
     return digest
 
 
-def _full(image: str) -> str:
+def _qualified_name(image: str) -> str:
     """Return the name with registry and tag, which ctr needs."""
     registry, name, tag, pinned = split_image(image)
     return f"{registry}/{name}@{pinned}" if pinned else f"{registry}/{name}:{tag or 'latest'}"

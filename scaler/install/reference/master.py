@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
 from scaler.gateways.ssh.addresses import ipv6_addresses, node_ip6
-from scaler.install.reference.found import find
+from scaler.install.reference.component_files import find
 from scaler.model.endpoints import join_host_port
 from scaler.model.setting_lines import with_address, with_word
 from scaler.pki.certificates import alternative_names
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.gateways.ssh import Ssh
-    from scaler.install.reference.found import ComponentFiles
+    from scaler.install.reference.component_files import ComponentFiles
     from scaler.model.inventory import Host
 
 ETCD, APISERVER = "etcd", "kube-apiserver"
@@ -44,7 +44,7 @@ class Part:
     """etcd, or the three components of the control plane, as they are set up on ``host``."""
 
     host: Host
-    found: ComponentFiles
+    setup: ComponentFiles
     # Files that must have the same content on all hosts.
     shared: frozenset[str] = frozenset()
     # The IPv6 addresses of ``host`` and of the new hosts, by name, if the components use one.
@@ -53,7 +53,7 @@ class Part:
     @property
     def is_etcd(self) -> bool:
         """Whether this part is etcd, and not the control plane."""
-        return ETCD in self.found.commands
+        return ETCD in self.setup.commands
 
     def setting(self, flag: str, component: str = "") -> str:
         """Return a setting of ``component``, by default of etcd or the API server."""
@@ -61,24 +61,24 @@ class Part:
         if flag.endswith("-file"):
             side = "peer" if flag.startswith("peer-") else "client"
             field = f"{side}-transport-security.{flag.removeprefix('peer-')}"
-        return self.found.setting(
-            component or next(iter(self.found.commands)), flag, field, bare="true" * ("cluster" in flag)
+        return self.setup.setting(
+            component or next(iter(self.setup.commands)), flag, field, bare="true" * ("cluster" in flag)
         )
 
     @property
     def leaves(self) -> set[Leaf]:
         """The paths of the components' certificates and keys, which are issued again for each new host."""
         pairs = (
-            Leaf(*(self.setting(flag, name) for flag in flags)) for name in self.found.commands for flags in _PAIRS
+            Leaf(*(self.setting(flag, name) for flag in flags)) for name in self.setup.commands for flags in _PAIRS
         )
-        return {leaf for leaf in pairs if self.found.text(leaf.certificate)}
+        return {leaf for leaf in pairs if self.setup.text(leaf.certificate)}
 
     @property
     def certificates(self) -> dict[str, str]:
         """The host's own certificates from files and kubeconfigs, as PEM, by path."""
-        own = {path: each for path, each in self.found.kubeconfigs.items() if path not in self.shared}
+        own = {path: each for path, each in self.setup.kubeconfigs.items() if path not in self.shared}
         embedded = {path: each.certificate for path, each in own.items() if each.certificate}
-        return {leaf.certificate: self.found.text(leaf.certificate) for leaf in sorted(self.leaves)} | embedded
+        return {leaf.certificate: self.setup.text(leaf.certificate) for leaf in sorted(self.leaves)} | embedded
 
     @property
     def tls(self) -> dict[str, str]:
@@ -87,7 +87,7 @@ class Part:
         return dict(zip(("ca_file", "certificate", "key"), map(self.setting, flags), strict=True))
 
     @property
-    def data(self) -> list[str]:
+    def paths_to_reset(self) -> list[str]:
         """The directories that only etcd writes to."""
         top = self.setting("data-dir").rstrip("/")
         own = [top if "etcd" in top.rpartition("/")[2] else f"{top}/member", self.setting("wal-dir")]
@@ -100,13 +100,13 @@ class Part:
             path for flag in ("data-dir", "wal-dir") if self.is_etcd and (path := self.setting(flag)).startswith("/")
         ]
 
-    def renamed(self, text: str, host: Host) -> str:
+    def replace_identity(self, text: str, host: Host) -> str:
         """Return ``text`` with the reference's name and addresses replaced by the name and addresses of ``host``."""
         for old, new in (*self._addresses(host), (self.host.name, host.name)):
             text = with_word(text, old, new)
         return text
 
-    def moved(self, text: str, host: Host) -> str:
+    def replace_addresses(self, text: str, host: Host) -> str:
         """Return the settings in ``text`` with the reference's own addresses replaced by the addresses of ``host``."""
         for old, new in self._addresses(host):
             text = with_address(text, old, new)
@@ -123,7 +123,7 @@ class Part:
         If the reference's member name contains its host name or address, the new name follows the same pattern.
         Otherwise it is the name of ``host``.
         """
-        name = self.renamed(self.setting("name"), host)
+        name = self.replace_identity(self.setting("name"), host)
         return host.name if name == self.setting("name") else name
 
 
@@ -155,7 +155,7 @@ def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
     The address may be in a setting or a certificate. Raises PreflightError if it is in a setting, and a new host has no
     IPv6 address.
     """
-    texts = "\n".join(map(part.found.text, part.found.files))
+    texts = "\n".join(map(part.setup.text, part.setup.files))
     names = {name for each in part.certificates.values() for name in alternative_names(each)}
     own = [each for each in ipv6_addresses(ssh, part.host) if each != part.host.address]
     listens = [each for each in own if with_address(texts, each, "") != texts]
@@ -167,12 +167,12 @@ def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
 
 
 def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
-    found = part.found
-    yield from (f"no {name} runs as {name}.service" for name in components if f"{name}.service" not in found.units)
+    setup = part.setup
+    yield from (f"no {name} runs as {name}.service" for name in components if f"{name}.service" not in setup.units)
     yield from (
         f"{path} has another user than root"
-        for path in found.files
-        if re.search(r"(?m)^User=(?!root\b)\w", found.text(path))
+        for path in setup.files
+        if re.search(r"(?m)^User=(?!root\b)\w", setup.text(path))
     )
     if not all(part.tls.values()):
         yield "etcd is used without TLS"

@@ -45,25 +45,25 @@ class Reference:
             for path, text in texts.items():
                 source = installation.directory / hashlib.sha256(path.encode()).hexdigest()
                 source.write_bytes(own.get(path) or text.encode("latin-1"))
-                mode = part.found.files[path].mode if path in part.found.files else "0644"
-                secret = "PRIVATE KEY" in text or path in part.found.kubeconfigs
+                mode = part.setup.files[path].mode if path in part.setup.files else "0644"
+                secret = "PRIVATE KEY" in text or path in part.setup.kubeconfigs
                 # Keep these files if they exist: a resumed run must not restart a unit for reissued certificates, nor
                 # an etcd member that has already started.
                 keep = path in own or (part.is_etcd and not initial_cluster)
                 files[path] = {"src": source, "mode": "0600" if secret else mode, "secret": True, "keep": keep}
-                files[path]["units"] = part.found.units[:1]
-            files |= {path: {"binary": digest, "sha256": digest} for path, digest in part.found.programs.items()}
+                files[path]["units"] = part.setup.units[:1]
+            files |= {path: {"binary": digest, "sha256": digest} for path, digest in part.setup.programs.items()}
         return {
             "store": binaries.directory(),
             "files": [{"dest": path, **file} for path, file in files.items()],
             "units": [
                 {"name": name, "start_seconds": installation.start_seconds * part.is_etcd}
                 for part in self.parts
-                for name in part.found.units
+                for name in part.setup.units
             ],
-            "directories": [path for part in self.parts for path in part.found.directories],
+            "directories": [path for part in self.parts for path in part.setup.directories],
             "private_directories": [path for part in self.parts for path in part.data_directories],
-            "wipe": [path for part in self.parts for path in part.data],
+            "wipe": [path for part in self.parts for path in part.paths_to_reset],
         }
 
 
@@ -99,4 +99,4 @@ def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -
 
 def with_address(part: Part, host: Host) -> dict[str, str]:
     """Return the files of ``part`` with the address of ``host``."""
-    return {path: part.moved(part.found.text(path), host) for path in part.found.files}
+    return {path: part.replace_addresses(part.setup.text(path), host) for path in part.setup.files}

@@ -43,13 +43,13 @@ def issuers(parts: Sequence[Part]) -> dict[str, Ca]:
 
     A certificate from an unknown CA, such as the client certificate for a webhook, is left out.
     """
-    named = [(name, part, part.setting(flag)) for flag, name in _CAS.items() for part in parts]
-    found: dict[str, Ca] = {}
+    ca_files = [(name, part, part.setting(flag)) for flag, name in _CAS.items() for part in parts]
+    cas: dict[str, Ca] = {}
     for path, certificate in (each for part in parts for each in part.certificates.items()):
-        for name, part, file in named:
-            if ca := alike.issued_by(certificate, part.found.text(file)):
-                found.setdefault(path, Ca(name, part.host, file, ca))
-    return found
+        for name, part, file in ca_files:
+            if ca := alike.issued_by(certificate, part.setup.text(file)):
+                cas.setdefault(path, Ca(name, part.host, file, ca))
+    return cas
 
 
 def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime) -> dict[str, Pair]:
@@ -58,7 +58,7 @@ def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now:
     A CA's key is searched among ``keys`` and in the reference's files. Raises InputError with all key files that the
     operator has to provide.
     """
-    texts, cas = [*keys, *(part.found.text(path) for part in parts for path in part.found.files)], issuers(parts)
+    texts, cas = [*keys, *(part.setup.text(path) for part in parts for path in part.setup.files)], issuers(parts)
     pairs = {
         path: Pair(ca.certificate.encode(), alike.key_of(ca.certificate, texts).encode()) for path, ca in cas.items()
     }
@@ -77,8 +77,8 @@ def must_have_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Sequence[str])
     signers = [
         certificate
         for part in parts
-        if manager in part.found.commands
-        for certificate in bundles.certificates(part.found.text(part.setting("cluster-signing-cert-file", manager)))
+        if manager in part.setup.commands
+        for certificate in bundles.certificates(part.setup.text(part.setting("cluster-signing-cert-file", manager)))
     ]
     others = (ca for ca in issuers(parts).values() if set(signers).isdisjoint(bundles.certificates(ca.certificate)))
     _refuse_missing((ca for ca in others if not alike.key_of(ca.certificate, keys)), pki_dir)
@@ -107,19 +107,21 @@ def issue(
 
     ``names`` are extra SANs, by the flag of their serving certificate.
     """
-    more = [(part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each]
+    extra_sans = [
+        (part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each
+    ]
     # A key that also signs the tokens of service accounts must be the same on all masters.
     shared = {part.setting(flag) for part in parts for flag in _SERVICE_ACCOUNTS}
     files: dict[str, bytes] = {}
     for part in parts:
-        renamed, text = partial(part.renamed, host=host), part.found.text
+        renamed, text = partial(part.replace_identity, host=host), part.setup.text
         for leaf in (each for each in sorted(part.leaves) if each.certificate in cas):
             key = files.get(leaf.key, b"").decode() if shared.isdisjoint(leaf) else text(leaf.key)
-            added = [name for path, name in more if path == leaf.certificate]
+            added = [name for path, name in extra_sans if path == leaf.certificate]
             pair = alike.issue(text(leaf.certificate), cas[leaf.certificate], renamed, now, key, more=added)
             both = leaf.certificate == leaf.key
             files |= {leaf.key: b"".join(pair)} if both else dict(zip(leaf, pair, strict=True))
-        for path, config in part.found.kubeconfigs.items():
+        for path, config in part.setup.kubeconfigs.items():
             if path in cas:
                 user = kubeconfig.embedded_user(*alike.issue(config.certificate, cas[path], renamed, now))
                 files[path] = kubeconfig.render(renamed(config.server), ca_data, user)

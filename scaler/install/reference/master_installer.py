@@ -100,7 +100,7 @@ class ReferenceMasters(MasterInstaller):
             )
 
         def check(host: Host) -> None:
-            _must_run_as_written(ssh, host)
+            _must_match_unit_files(ssh, host)
             etcd_servers.find_changes(ssh, host, ["https://"])
 
         for error in filter(None, on_each(masters, check).values()):
@@ -114,7 +114,7 @@ class ReferenceMasters(MasterInstaller):
         progress(f"reading the files of {source.name}")
         reference = self._prepared = _read_reference(session, source, addition)
         parts = reference.parts
-        programs = {path: Program(sha256=digest) for part in parts for path, digest in part.found.programs.items()}
+        programs = {path: Program(sha256=digest) for part in parts for path, digest in part.setup.programs.items()}
         if refused := binaries.refused_logins(session.ssh, hosts, programs):
             raise PreflightError(as_text(refused), hint="nothing was changed")
         binaries.fetch_programs(session.ssh, [source], programs, progress)
@@ -124,16 +124,16 @@ class ReferenceMasters(MasterInstaller):
         result = MasterBuild()
         if addition.group == "masters":
             result = _prepare_node(session, state, hosts, reference.part(etcd=False), progress)
-        files = [path for part in parts for path in part.found.files]
+        files = [path for part in parts for path in part.setup.files]
         issued = tuple(reference.credentials[hosts[0].name])
         copied = tuple(sorted({*programs, *files}.difference(issued)))
-        known = [*copied, *issued, *(unit for part in parts for unit in part.found.units)]
+        known = [*copied, *issued, *(unit for part in parts for unit in part.setup.units)]
         if result.node_source:
             node, warnings = pod_files.complete(session, state, hosts, result.node_source, known)
             result = result._replace(node_source=node, warnings=(*result.warnings, *warnings))
             known += system.copied_paths(node.model, source)
         leftovers = [path for path in files if path.endswith(".service")]
-        leftovers += [path for part in parts for path in (*part.data, *part.certificates)]
+        leftovers += [path for part in parts for path in (*part.paths_to_reset, *part.certificates)]
         return result._replace(
             source=FromMaster(reference=source.name, copied=copied, issued=issued),
             leftovers=tuple(dict.fromkeys(leftovers)),
@@ -149,10 +149,10 @@ class ReferenceMasters(MasterInstaller):
         parts = self._reference.parts
         texts = {path: each for part in parts for path, each in master_bundle.with_address(part, host).items()}
         files = {path: each.encode("latin-1") for path, each in texts.items()} | self._reference.credentials[host.name]
-        programs = [path for part in parts for path in part.found.programs]
+        programs = [path for part in parts for path in part.setup.programs]
 
         def moved(settings: str) -> str:
-            return reduce(lambda each, part: part.moved(each, host), parts, settings)
+            return reduce(lambda each, part: part.replace_addresses(each, host), parts, settings)
 
         return planned.from_copy(session.ssh, host, others, parts[0].host, files=files, programs=programs, moved=moved)
 
@@ -222,17 +222,17 @@ class ReferenceMasters(MasterInstaller):
         """Change --etcd-servers in the files that the other installer wrote."""
         etcd_servers.write(ssh, host, urls)
         if restart:
-            etcd_servers.end_api_server(ssh, host, "restart")
+            etcd_servers.stop_or_restart_api_server(ssh, host, "restart")
 
     def prepare_stop(self, ssh: Ssh, host: Host) -> None:
         """Stop the API server, and kill it if only watches keep it running."""
-        etcd_servers.end_api_server(ssh, host, "stop")
+        etcd_servers.stop_or_restart_api_server(ssh, host, "stop")
 
     def master_nodes(self, kube: Kube) -> None:
         """Return None: other installers label masters in any way, or do not register them as Nodes."""
 
 
-def _must_run_as_written(ssh: Ssh, host: Host) -> None:
+def _must_match_unit_files(ssh: Ssh, host: Host) -> None:
     for unit in collect.inspect(ssh, host).units:
         if unit.component not in {master.ETCD, *master.CONTROL_PLANE} or not unit.argv:
             continue
@@ -258,7 +258,7 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
     if addition.group == "masters":
         parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, addition.files))
     else:
-        _must_run_as_written(session.ssh, source)
+        _must_match_unit_files(session.ssh, source)
     parts = [master.with_ipv6(session.ssh, part, addition.hosts) for part in parts]
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:
@@ -280,17 +280,17 @@ def _prepare_node(
     If the reference is not a Node, the build only gives the hosts the entries of the reference's /etc/hosts.
     """
     cluster, settings = session.cluster, session.cluster.settings
-    of_workers = stored.read(settings.worker_model) if settings.worker_model else None
+    worker_model = stored.read(settings.worker_model) if settings.worker_model else None
     node = state.node(part.host.name)
-    former = [*part.found.node_names, *((*of_workers.nodes, *of_workers.verified) if of_workers else ())]
+    former = [*part.setup.node_names, *((*worker_model.nodes, *worker_model.verified) if worker_model else ())]
     if node is None:
-        _check_kubelet_user(session.kube, part, of_workers)
-        lines = workers.hosts_file_lines(cluster, state, hosts, part.found.host_entries, former)
+        _check_kubelet_user(session.kube, part, worker_model)
+        lines = workers.hosts_file_lines(cluster, state, hosts, part.setup.host_entries, former)
         return MasterBuild(before_start=("entries_added",), late_node=None, entries=NodeEntries(hosts=lines))
-    daemonset = of_workers.control_plane.network_daemonset if of_workers else settings.cni != "none"
+    daemonset = worker_model.control_plane.network_daemonset if worker_model else settings.cni != "none"
     flags = {k: v for each in running.read_flags(session.ssh, part.host).components.values() for k, v in each.items()}
     original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
-    common = "\n".join(of_workers.texts.values() if of_workers else ()).split("\n")
+    common = "\n".join(worker_model.texts.values() if worker_model else ()).split("\n")
     model = build([original], control_plane.from_flags([flags], network_daemonset=daemonset), node.name, common)
     _check_kubelet_user(session.kube, part, model)
     source = workers.copy_from_node(session, model, state, original, progress)
@@ -308,7 +308,7 @@ def _prepare_node(
 
 
 def _check_kubelet_user(kube: Kube, part: Part, model: WorkerModel | None) -> None:
-    user, groups = identity(part.found.text(part.setting("kubelet-client-certificate")))
+    user, groups = identity(part.setup.text(part.setting("kubelet-client-certificate")))
     # Without a configuration file a kubelet allows everything by default.
     if user and model and model.kubelet.config and not any("AlwaysAllow" in each for each in model.texts.values()):
         permissions.must_reach_kubelets(kube, user, groups)

@@ -15,12 +15,12 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from pydantic import Field
 
 from scaler.errors import PreflightError, ScalerError
-from scaler.facts.scripts.files import NETWORKS, uncommented
+from scaler.facts.scripts.files import CNI_DIRECTORY, uncommented
 from scaler.gateways.kube import pods
 from scaler.gateways.ssh import host_script, on_each
 from scaler.install.reference import stored, system
 from scaler.install.reference.build import with_placeholders
-from scaler.install.reference.found import FoundFile
+from scaler.install.reference.component_files import FoundFile
 from scaler.model.base import Value
 from scaler.model.worker_model import ModelFile, NodeValues, PodFile, is_plain_path
 from scaler.pki import bundles
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
     from scaler.plan.plan import FromModel
 
-_OF_THE_SYSTEM = re.compile(
+_SYSTEM_PATH = re.compile(
     r"/(proc|sys|dev|run|var/run|tmp|boot|(usr/)?lib/modules|usr/src)(/|$)|.*/logs?(/|$)"
     r"|(/[^/]*|/usr/[^/]*|.*/s?bin|/etc/(ssl|ssl/certs|pki|localtime|timezone|[^/]*-release))$"
     r"|.*/ca-(certificates|bundle|trust)\b"
@@ -80,7 +80,7 @@ class _File(Value):
         return "".join(pems) if self.is_pem and self.certificates else self.digest
 
 
-class _Found(Value):
+class _Scan(Value):
     named: tuple[str, ...] = ()
     mounted: dict[str, tuple[str, ...]] = Field(default={})
     files: dict[str, _File] = Field(default={})
@@ -102,7 +102,7 @@ class PodNeeds(NamedTuple):
     files: dict[str, _File]
     directories: tuple[str, ...]
 
-    def general(self, text: str) -> str:
+    def generalize(self, text: str) -> str:
         """Return ``text`` with placeholders for the node's name and addresses."""
         return with_placeholders(text, self.values._asdict())
 
@@ -110,9 +110,9 @@ class PodNeeds(NamedTuple):
         """Return whether a file has the node's name or address: in its path, its text or a certificate."""
         file = self.files[path]
         names = [name for each in file.certificates for name in (identity(each)[0], *alternative_names(each))]
-        return file.has_own_values or any(self.general(each) != each for each in (path, *names))
+        return file.has_own_values or any(self.generalize(each) != each for each in (path, *names))
 
-    def decided(self, same: Mapping[str, bool]) -> dict[str, PodFile]:
+    def select_copies(self, same: Mapping[str, bool]) -> dict[str, PodFile]:
         """Return the needed files, with node-specific and ``installed`` files marked as not copied.
 
         ``same`` says, by path, whether other nodes have an equal file. A file that is not in ``same`` is node-specific
@@ -122,7 +122,7 @@ class PodNeeds(NamedTuple):
         users = {self.needed[path].needed_by for path in own if self.files[path].certificates}
         own |= {path for path, need in self.needed.items() if self.files[path].has_key and need.needed_by in users}
         return {
-            self.general(path) if path in own else path: need.model_copy(
+            self.generalize(path) if path in own else path: need.model_copy(
                 update={"copied": need.copied and path not in own and not self.files[path].installed}
             )
             for path, need in sorted(self.needed.items())
@@ -133,7 +133,7 @@ def inspect(ssh: Ssh, kube: Kube, host: Host, node: Node, model: WorkerModel, kn
     """Find the host files that the pods on ``node`` need, except the files of ``model`` and the ``known`` paths."""
     values = NodeValues(node.name, node.internal_ip, pod_cidr=node.spec.pod_cidr or "")
     every, known = list(_mounts(kube, node)), [*known, *system.copied_paths(model, host), *model.packages]
-    networks = NETWORKS.findall(uncommented("\n".join(model.texts.values()))) or ["/etc/cni/net.d"]
+    networks = CNI_DIRECTORY.findall(uncommented("\n".join(model.texts.values()))) or ["/etc/cni/net.d"]
     state = [*networks, model.kubelet.root_dir]
     mounts = [each for each in every if _is_provided(each.path) and not _is_in(each.path, state)]
     request = {
@@ -142,14 +142,14 @@ def inspect(ssh: Ssh, kube: Kube, host: Host, node: Node, model: WorkerModel, kn
         "mounts": sorted({each.path for each in mounts if each.type == "File" or not _is_state(each)}),
         "own_values": list(filter(None, values)),
     }
-    found = _Found()
+    scan = _Scan()
     if request["networks"] or request["mounts"]:
-        found = host_script.read(ssh, host, "pod_files.read", request, _Found, failed=_UNREADABLE)
-    needed = dict(_mounted(found, mounts, known, state)) | dict(_named(found, every, networks))
+        scan = host_script.read(ssh, host, "pod_files.read", request, _Scan, failed=_UNREADABLE)
+    needed = dict(_mounted_files(scan, mounts, known, state)) | dict(_cni_files(scan, every, networks))
     return PodNeeds(
         values,
         {path: need for path, need in needed.items() if _is_provided(path) and not _is_in(path, known)},
-        found.files,
+        scan.files,
         tuple(sorted({each.path for each in mounts if each.type == "Directory" and not _is_in(each.path, known)})),
     )
 
@@ -171,34 +171,34 @@ def _is_in(path: str, places: Iterable[str]) -> bool:
 
 def _is_provided(path: str) -> bool:
     """Return whether ``path`` may come from an installer or an operator, and not from the operating system."""
-    return is_plain_path(path) and not (_OF_THE_SYSTEM.match(path) or system.IDENTITY.match(path))
+    return is_plain_path(path) and not (_SYSTEM_PATH.match(path) or system.IDENTITY.match(path))
 
 
 def _is_state(mount: _Mount) -> bool:
     return mount.writable and mount.type != "File" and (mount.type.endswith("OrCreate") or _is_in(mount.path, ["/var"]))
 
 
-def _mounted(
-    found: _Found, mounts: Sequence[_Mount], known: Collection[str], state: Sequence[str]
+def _mounted_files(
+    scan: _Scan, mounts: Sequence[_Mount], known: Collection[str], state: Sequence[str]
 ) -> Iterator[tuple[str, PodFile]]:
     """Yield the mounted files. A file below several mounts is yielded for each, the innermost mount last."""
     state = [*state, *(each.path for each in mounts if _is_state(each))]
     for mount in sorted(mounts):
         # A directory like /etc/kubernetes/ssl may have keys that the pod does not use, such as the CA's.
         shared = any(_is_in(path, [mount.path]) for path in known)
-        for path in (path for path in found.mounted.get(mount.path, ()) if not _is_in(path, state)):
-            file = found.files[path]
+        for path in (path for path in scan.mounted.get(mount.path, ()) if not _is_in(path, state)):
+            file = scan.files[path]
             certain = file.has_key or bool(file.certificates) or mount.type == "File"
             if certain or _is_in(path, _SETTINGS):
                 copied = not shared and (certain or not mount.writable)
                 yield path, PodFile(needed_by=f"the DaemonSet {mount.daemonset}", copied=copied)
 
 
-def _named(found: _Found, mounts: Sequence[_Mount], networks: Sequence[str]) -> Iterator[tuple[str, PodFile]]:
+def _cni_files(scan: _Scan, mounts: Sequence[_Mount], networks: Sequence[str]) -> Iterator[tuple[str, PodFile]]:
     """Yield the files of the CNI configuration that no DaemonSet writes."""
     state = [each.path for each in mounts if _is_state(each) and _is_provided(each.path)]
     writable = [each.path for each in mounts if each.writable] or networks
-    for path in found.named:
+    for path in scan.named:
         if _is_in(path, networks) and _is_in(path, writable):
             if not _GENERATED.search(path):
                 yield path, PodFile(needed_by="the CNI configuration", copied=False)
@@ -208,8 +208,10 @@ def _named(found: _Found, mounts: Sequence[_Mount], networks: Sequence[str]) -> 
 
 def compare(reference: PodNeeds, others: Sequence[PodNeeds]) -> dict[str, PodFile]:
     """Return the pod files for the model of ``reference``; a file that differs on all ``others`` is not copied."""
-    found = {path: {each.files[path].content for each in others if path in each.files} for path in reference.needed}
-    return reference.decided({path: reference.files[path].content in each for path, each in found.items() if each})
+    contents = {path: {each.files[path].content for each in others if path in each.files} for path in reference.needed}
+    return reference.select_copies(
+        {path: reference.files[path].content in each for path, each in contents.items() if each}
+    )
 
 
 def describe(files: Mapping[str, PodFile]) -> str:
@@ -228,9 +230,9 @@ def complete(
     The hosts get the ``known`` files in another way. Raises PreflightError if their pods would have no network.
     """
     cluster, model = session.cluster, source.model
-    of_workers = stored.read(cluster.settings.worker_model) if cluster.settings.worker_model else model
-    known = [*known, *of_workers.ignored, *model.files]
-    listed = files = {path: file for path, file in of_workers.pod_files.items() if not _is_in(path, known)}
+    worker_model = stored.read(cluster.settings.worker_model) if cluster.settings.worker_model else model
+    known = [*known, *worker_model.ignored, *model.files]
+    listed = files = {path: file for path, file in worker_model.pod_files.items() if not _is_in(path, known)}
     names = [source.compared] if source.compared else [each.name for each in cluster.masters]
     warnings = []
     for node in (each for each in map(state.node, names) if each and (source.compared or each.ready)):
@@ -241,7 +243,9 @@ def complete(
             warnings.append(f"no files for pods are copied from {node.name}: {e.message}")
             continue
         # A master may have its own certificate at a path where all workers share one certificate.
-        files = needs.decided({p: file.copied for p, file in listed.items() if source.compared or not file.copied})
+        files = needs.select_copies(
+            {p: file.copied for p, file in listed.items() if source.compared or not file.copied}
+        )
         if not source.compared:
             # No worker is Ready, so the files come from a master. Leave out files that only the pods of masters need.
             files = listed | {path: file for path, file in files.items() if file.required or path in listed}

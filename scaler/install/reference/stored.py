@@ -11,10 +11,10 @@ import yaml
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.facts.scripts.common import LARGEST
+from scaler.facts.scripts.common import MAX_CONFIG_BYTES
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.files import new_directory, write_atomically
-from scaler.install.reference.found import find
+from scaler.install.reference.component_files import find
 from scaler.model.base import input_error
 from scaler.model.worker_model import PEER_FIELDS, PLACEHOLDER, NodeValues, WorkerModel
 
@@ -38,7 +38,7 @@ _HEADER = """\
 def write(directory: Path, model: WorkerModel) -> None:
     """Write ``model`` into a new directory."""
     for path, content in model.texts.items():
-        write_atomically(place_of(directory, path), content.encode("latin-1"))
+        write_atomically(local_path(directory, path), content.encode("latin-1"))
     index = yaml.safe_dump(model.model_dump(mode="json", exclude_defaults=True), sort_keys=False, width=1000)
     write_atomically(directory / INDEX, f"{_HEADER}{index}".encode())
 
@@ -58,13 +58,13 @@ def replace(directory: Path, model: WorkerModel) -> str:
         for path, file in model.files.items():
             # Keep the secret files of the old model. A file that was not secret there, for example because it had a
             # sample password, is outdated.
-            if file.secret and path not in plain and (provided := place_of(directory, path)).is_file():
-                write_atomically(place_of(partial, path), provided.read_bytes(), mode=0o600)
+            if file.secret and path not in plain and (provided := local_path(directory, path)).is_file():
+                write_atomically(local_path(partial, path), provided.read_bytes(), mode=0o600)
         kept = f"; the former one is in {directory.rename(old)}" if directory.exists() else ""
     return f"wrote the model of {model.reference} to {directory}{kept}"
 
 
-def place_of(directory: Path, path: str) -> Path:
+def local_path(directory: Path, path: str) -> Path:
     """Return the local path at which the model in ``directory`` stores the host file ``path``."""
     return directory / "files" / path.removeprefix("/")
 
@@ -75,9 +75,9 @@ def read(directory: Path) -> WorkerModel:
     try:
         model = WorkerModel.model_validate(safe_yaml.read(index))
         texts = {
-            path: _text(place_of(directory, path), file)
+            path: _text(local_path(directory, path), file)
             for path, file in model.files.items()
-            if not file.secret or place_of(directory, path).exists()
+            if not file.secret or local_path(directory, path).exists()
         }
     except OSError as e:
         hint = "restore it, or write the model again: scaler adopt --refresh --reference NODE"
@@ -123,8 +123,8 @@ def copy_secrets(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
     paths = {path: NodeValues(host.name, host.address).fill(path) for path in missing}
     found = find(ssh, host, (), paths=paths.values(), secrets=True)
     for path in paths.values():
-        if path not in found.files or len(found.text(path)) >= LARGEST:
+        if path not in found.files or len(found.text(path)) >= MAX_CONFIG_BYTES:
             raise PreflightError(f"{host.name}: {path} is missing, or larger than 1 MiB", hint=hint)
     for name, path in paths.items():
-        write_atomically(place_of(directory, name), found.text(path).encode("latin-1"), mode=0o600)
+        write_atomically(local_path(directory, name), found.text(path).encode("latin-1"), mode=0o600)
         yield f"copied {path} from {host.name} into the worker model; keep it out of version control"

@@ -29,7 +29,7 @@ IDENTITY = re.compile(
     r"|.*\.(pid|log([.-]\d+)*(\.(gz|xz|bz2|zst))?)$"
 )
 _GENERATED = re.compile(r"/etc/(alternatives|ssl/certs|pki/ca-trust/extracted|cni|kubeasz)/")
-_SHOWN = 20
+_MAX_LISTED_PATHS = 20
 
 
 class System(Value):
@@ -55,25 +55,25 @@ def warnings(
     programs = (PurePosixPath(path).parent for path in known if path.endswith(("/kubelet", "/etcd")))
     own = [str(path) for path in programs if path.name == "bin" and str(path) not in {"/bin", "/usr/bin"}]
     results = on_each([reference, *hosts], lambda host: _read(ssh, host, [*_PLACES, *own]))
-    systems = {name: found for name, found in results.items() if isinstance(found, System)}
+    systems = {name: actual for name, actual in results.items() if isinstance(actual, System)}
     for error in results.values():
         if isinstance(error, ScalerError):
             yield f"files that scaler does not copy are not compared: {error.message}"
     if (wanted := systems.pop(reference.name, None)) is None:
         return
-    others = _others(wanted, known)
-    alike = dict[tuple[str, ...], list[str]]()
-    for name, found in systems.items():
-        if _is_called(wanted, reference.name) and not _is_called(found, name):
-            yield f"{name} keeps its host name {found.hostname}; to change it: hostnamectl set-hostname {name}"
-        if paths := tuple(path for path in others if found.files.get(path) != wanted.files[path]):
-            alike.setdefault(paths, []).append(name)
-    for paths, names in alike.items():
-        more = f" and {len(paths) - _SHOWN} more" if len(paths) > _SHOWN else ""
+    others = _paths_to_compare(wanted, known)
+    hosts_by_paths = dict[tuple[str, ...], list[str]]()
+    for name, actual in systems.items():
+        if _has_hostname(wanted, reference.name) and not _has_hostname(actual, name):
+            yield f"{name} keeps its host name {actual.hostname}; to change it: hostnamectl set-hostname {name}"
+        if paths := tuple(path for path in others if actual.files.get(path) != wanted.files[path]):
+            hosts_by_paths.setdefault(paths, []).append(name)
+    for paths, names in hosts_by_paths.items():
+        more = f" and {len(paths) - _MAX_LISTED_PATHS} more" if len(paths) > _MAX_LISTED_PATHS else ""
         advice = f"; to update the worker model: {update}" if update and any(map(OPTIONAL.match, paths)) else ""
         yield (
             f"scaler does not copy these files of {reference.name}, which are missing or differ on {', '.join(names)}: "
-            f"{', '.join(paths[:_SHOWN])}{more}{advice}"
+            f"{', '.join(paths[:_MAX_LISTED_PATHS])}{more}{advice}"
         )
 
 
@@ -83,7 +83,7 @@ def _read(ssh: Ssh, host: Host, places: Sequence[str]) -> System:
     )
 
 
-def _others(system: System, known: Collection[str]) -> list[str]:
+def _paths_to_compare(system: System, known: Collection[str]) -> list[str]:
     """Return the paths to compare: all but host-specific, generated and ``known`` files.
 
     A file is known by its path, by a parent directory, or by its name, like the link that enables a known unit.
@@ -97,5 +97,5 @@ def _others(system: System, known: Collection[str]) -> list[str]:
     ]
 
 
-def _is_called(system: System, name: str) -> bool:
+def _has_hostname(system: System, name: str) -> bool:
     return system.hostname.lower().partition(".")[0] == name.partition(".")[0]

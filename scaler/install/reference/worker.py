@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
-from scaler.install.reference.found import ComponentFiles, FoundFile, find
+from scaler.install.reference.component_files import ComponentFiles, FoundFile, find
 from scaler.model import entry_lines
 from scaler.model.endpoints import first_ipv6
 from scaler.model.worker_model import NodeValues
@@ -28,16 +28,16 @@ class RunningWorker:
     """A running worker of a cluster whose pods are in ``pod_network``."""
 
     node: Node
-    found: ComponentFiles
+    setup: ComponentFiles
     pod_network: str
 
     def setting(self, flag: str, field: str = "", *, bare: str = "") -> str:
         """Return a setting of the running kubelet."""
-        return self.found.setting("kubelet", flag, field, bare=bare)
+        return self.setup.setting("kubelet", flag, field, bare=bare)
 
     def kubeconfig(self, component: str) -> str:
         """Return the path of a component's kubeconfig."""
-        return self.found.setting(component, "kubeconfig", "clientConnection.kubeconfig")
+        return self.setup.setting(component, "kubeconfig", "clientConnection.kubeconfig")
 
     @property
     def serving(self) -> tuple[str, str]:
@@ -47,8 +47,8 @@ class RunningWorker:
     @cached_property
     def files(self) -> dict[str, FoundFile]:
         """The worker's files, without the credentials that are issued for each new node."""
-        own = {*map(self.kubeconfig, self.found.commands), self.setting("bootstrap-kubeconfig"), *self.serving}
-        return {path: file for path, file in self.found.files.items() if path not in own}
+        own = {*map(self.kubeconfig, self.setup.commands), self.setting("bootstrap-kubeconfig"), *self.serving}
+        return {path: file for path, file in self.setup.files.items() if path not in own}
 
     @cached_property
     def lines(self) -> list[str]:

@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 
 STEPS = ("certificates_issued", "entries_added", "model_installed")
 # How many workers are tried until one answers.
-_TRIED = 3
+_MAX_SOURCE_HOSTS = 3
 _ADDRESS = re.compile(r"[\d.]+$|.*:")
 
 
@@ -99,7 +99,7 @@ class ModelWorkers(WorkerInstaller):
             raise PreflightError(
                 f"the worker model lacks files with a key, token or password: {', '.join(secret)} on {model.reference}",
                 hint="if new workers need them: scaler adopt --refresh --with-secrets; or provide "
-                f"{', '.join(str(stored.place_of(directory, path)) for path in secret)}; if they do not, "
+                f"{', '.join(str(stored.local_path(directory, path)) for path in secret)}; if they do not, "
                 f"list them under 'ignored' in {directory / stored.INDEX}; nothing was changed",
             )
         return model
@@ -147,7 +147,7 @@ class ModelWorkers(WorkerInstaller):
         cluster = session.cluster
         entries = entries_to_add(session, source.model, state, hosts)
         source, warnings = pod_files.complete(session, state, hosts, source)
-        warnings += [*build.warnings, *_unverified(source, cluster), *route_warnings(entries, state, hosts)]
+        warnings += [*build.warnings, *_model_warnings(source, cluster), *route_warnings(entries, state, hosts)]
         if node := cluster.hosts().get(source.compared):
             known = system.copied_paths(source.model, node)
             warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
@@ -193,7 +193,7 @@ class ModelNodes(NodeInstaller):
 
     def __init__(self, plan: Plan, source: FromModel) -> None:
         model = source.model
-        self._source, self._model, self._of_master = source, model, plan.from_master is not None
+        self._source, self._model, self._from_master = source, model, plan.from_master is not None
         self.units = tuple(dict.fromkeys((*self.units, *model.units)))
         self.marks = Marks(labels=model.labels, taints=model.taints, annotations=model.annotations)
         self.uses_pod_cidr, self.pod_cidrs = model.uses("pod_cidr"), source.pod_cidrs
@@ -232,14 +232,16 @@ class ModelNodes(NodeInstaller):
             ca = kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca_data
             for name, certificate in sign_requests(context, keys, "the nodes' certificates").items():
                 values, signer, private = keys[name]
-                for file, content in _files(model, values, signer, Pair(base64.b64decode(certificate), private), ca):
+                for file, content in _credential_files(
+                    model, values, signer, Pair(base64.b64decode(certificate), private), ca
+                ):
                     write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
         return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
 
     def describe_files(self, settings: Settings) -> list[str]:
         """Describe the model's files, programs, units and images."""
         model, compared = self._model, self._source.compared
-        origin = "the reference master's node" if self._of_master else settings.worker_model
+        origin = "the reference master's node" if self._from_master else settings.worker_model
         same = f", as the running node {compared} has them" if compared else ""
         copied = pod_files.describe({path: file for path, file in model.pod_files.items() if file.copied})
         units = ", ".join(unit.removesuffix(".service") for unit in model.units)
@@ -294,11 +296,11 @@ class ModelNodes(NodeInstaller):
         )
 
     def _values(self, context: JoinContext, host: Host) -> NodeValues:
-        second = self._addresses6.get(host.name, "")
-        if host.name in self._addresses6 and not second:
-            second = read_ipv6(context, host, self._source.compared)
+        address6 = self._addresses6.get(host.name, "")
+        if host.name in self._addresses6 and not address6:
+            address6 = read_ipv6(context, host, self._source.compared)
         cidrs = split_pair(context.pod_cidrs.get(host.name, ""))
-        return NodeValues(host.name, host.address, second, *cidrs)
+        return NodeValues(host.name, host.address, address6, *cidrs)
 
 
 def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, CertificateSubject]]:
@@ -313,7 +315,9 @@ def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, Cer
         yield API_CLIENT_SIGNER, CertificateSubject(values.fill(model.kube_proxy.user), model.kube_proxy.group)
 
 
-def _files(model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: str) -> Iterator[tuple[str, bytes]]:
+def _credential_files(
+    model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: str
+) -> Iterator[tuple[str, bytes]]:
     if signer == CLIENT_SIGNER:
         current = dict.fromkeys(("client-certificate", "client-key"), values.fill(bundle.current_certificate(model)))
         yield "ca.crt", base64.b64decode(ca)
@@ -335,7 +339,9 @@ def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | Non
         arch = nodes[model.reference].arch if model.reference in nodes else binaries.architecture(model.programs)
         alike = {name for name, node in nodes.items() if node.ready and (not arch or node.arch in {"", arch})}
         ready = [host for host in ready if host.name in alike]
-    return sorted(ready, key=lambda host: (host.name != model.reference, host.name not in model.verified))[:_TRIED]
+    return sorted(ready, key=lambda host: (host.name != model.reference, host.name not in model.verified))[
+        :_MAX_SOURCE_HOSTS
+    ]
 
 
 def copy_from_node(
@@ -354,7 +360,7 @@ def copy_from_node(
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
     return FromModel(
-        model=model.with_nodes(running.found.node_names if running else ()),
+        model=model.with_nodes(running.setup.node_names if running else ()),
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
         routes={address: cidr for address, cidr in routes.items() if cidr},
@@ -440,7 +446,7 @@ def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hos
     return source.model_copy(update={"pod_cidrs": pod_cidrs.choose_pairs(masks, known, given)})
 
 
-def _unverified(source: FromModel, cluster: Cluster) -> Iterator[str]:
+def _model_warnings(source: FromModel, cluster: Cluster) -> Iterator[str]:
     model, sandbox = source.model, cluster.settings.pause_image
     if not source.compared:
         yield "the worker model is not compared with a running node: no worker is Ready"
@@ -529,14 +535,14 @@ def _entries(
     ready = tuple(node.name for node in state.nodes if node.ready and node.name in others)
     for path, text in model.texts.items():
         # One line for each address family.
-        if found := [(before, line) for before, line in pairwise(text.split("\n")) if is_for_peers(line)]:
+        if routes := [(before, line) for before, line in pairwise(text.split("\n")) if is_for_peers(line)]:
             nodes = filter(None, (state.node(host.name) for host in hosts))
             return NodeEntries(
                 names_on=tuple(masters),
                 routes_on=ready,
                 file=path,
-                route="\n".join(line for _, line in found),
-                after=found[0][0],
+                route="\n".join(line for _, line in routes),
+                after=routes[0][0],
                 addresses6={node.name: node.internal_ip6 for node in nodes if node.internal_ip6},
             )
     return NodeEntries(names_on=tuple(masters))

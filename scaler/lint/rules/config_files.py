@@ -21,7 +21,7 @@ def _check_apis(subject: LintSubject) -> Iterator[Defect]:
     wanted = {kind: row for kind, row in facts().kinds.items() if row.component == name and row.group}
     for file in subject.component.files if wanted else ():
         kind = wanted.get(file.kind)
-        if file.wrong:
+        if file.error:
             continue
         if kind is None or file.group != kind.group:
             expected = ", ".join(f"{kind} of {row.group}" for kind, row in wanted.items())
@@ -62,8 +62,8 @@ _FATAL, _IGNORED = "{} does not start with it", "{} ignores it"
 def _check_fields(subject: LintSubject) -> Iterator[Defect]:
     """Find fields of configuration files that a version does not support; most components ignore them silently."""
     for file in subject.component.files:
-        if file.wrong:
-            yield Defect(f"{file.place.file} {file.wrong}", file.place)
+        if file.error:
+            yield Defect(f"{file.place.file} {file.error}", file.place)
         elif file.kind in facts().kinds and file.kind != "containerd":
             yield from _check_fields_of_kind(subject, file)
         elif subject.component.name == "etcd":

@@ -81,7 +81,7 @@ def test_an_unknown_host_key_is_reported_before_programs_are_copied(
     live: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str
 ) -> None:
     reference = worker(2, name="w1")
-    reference.found = reference.found.model_copy(update={"programs": {"/opt/kube/bin/kubelet": "0" * 64}})
+    reference.setup = reference.setup.model_copy(update={"programs": {"/opt/kube/bin/kubelet": "0" * 64}})
     stored.write(tmp_path / "model", model_of(reference))
     live.cluster = with_settings(live.cluster, worker_model=tmp_path / "model")
     monkeypatch.setattr(live, "installer", choose(live.cluster.settings))

@@ -65,7 +65,7 @@ class Disk:
 
     def __init__(self, root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.root, self.ssh = root, ThisMachine()
-        for name in ("OF_NODES", "OF_OTHERS"):
+        for name in ("NODE_DIRECTORIES", "OTHER_DIRECTORIES"):
             monkeypatch.setattr(credentials, name, tuple(f"{root}{place}" for place in getattr(credentials, name)))
 
     def write(self, path: str, content: str | bytes) -> str:

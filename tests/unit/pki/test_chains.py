@@ -78,7 +78,7 @@ def test_a_certificate_is_trusted_through_its_own_chain_and_only_if_that_leads_t
 def test_a_cluster_with_the_same_root_is_another_cluster() -> None:
     identity = ClusterIdentity((CA.certificate + ROOT.certificate).decode(), "")
     others = OTHER.certificate + ROOT.certificate, ROOT.certificate, CA.certificate, EXPIRED.certificate
-    assert identity.signs([(each.decode(), "") for each in others]) == [False, False, True, True]
+    assert identity.matches([(each.decode(), "") for each in others]) == [False, False, True, True]
 
 
 def of_script(text: str) -> dict[str, Any]:

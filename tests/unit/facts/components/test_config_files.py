@@ -46,13 +46,13 @@ def test_json_is_read_as_well() -> None:
 
 def test_invalid_yaml_is_reported_with_reason_and_line() -> None:
     file = read_yaml("/k", "a: 1\nb: [\n")
-    assert file.wrong.startswith("is not YAML")
+    assert file.error.startswith("is not YAML")
     assert file.place.line >= 2
 
 
 def test_a_list_or_nothing_has_no_fields() -> None:
-    assert read_yaml("/k", "- a\n").wrong == "has no fields"
-    assert read_yaml("/k", "").wrong == "has no fields"
+    assert read_yaml("/k", "- a\n").error == "has no fields"
+    assert read_yaml("/k", "").error == "has no fields"
 
 
 def test_containerds_settings_are_matched_by_the_end_of_their_names() -> None:

@@ -53,7 +53,7 @@ def pair(name: str) -> bytes:
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ThisMachine]:
     """A running API server with a relative path, and an enabled etcd that is down, with variables in its unit."""
-    monkeypatch.setattr(facts, "_OF_ADMINISTRATORS", ())
+    monkeypatch.setattr(facts, "_ADMIN_FILES", ())
     for name in ("ssl", "units", "bin"):
         (tmp_path / name).mkdir()
     for path in ("ssl/serving.pem", "ssl/peer.pem", "ssl/former.pem", "loopback"):

@@ -32,7 +32,7 @@ def test_fstab_stays_if_swapoff_fails(tmp_path: Path, monkeypatch: pytest.Monkey
     (tmp_path / "swapoff").write_text("#!/bin/sh\necho Cannot allocate memory >&2; exit 2")
     (tmp_path / "swapoff").chmod(0o755)
     monkeypatch.setattr(prepare, "FSTAB", str(tmp_path / "fstab"))
-    monkeypatch.setattr(prepare, "PROGRAMS_IN", str(tmp_path))
+    monkeypatch.setattr(prepare, "SYSTEM_PATH", str(tmp_path))
     assert prepare.apply(packages=[], swap_off=True) == {"command": "swapoff --all", "output": "Cannot allocate memory"}
     assert (tmp_path / "fstab").read_text() == "/file none swap\n"
 

@@ -28,7 +28,7 @@ def test_a_broken_dnf_asks_for_no_reboot(
     program.chmod(0o755)
     with monkeypatch.context() as patched:
         patched.setenv("LC_ALL", "de_DE.UTF-8")
-        patched.setattr(boot, "PROGRAMS_IN", str(tmp_path))
+        patched.setattr(boot, "SYSTEM_PATH", str(tmp_path))
         patched.setattr("os.path.exists", lambda path: path == str(program))
         answer = boot.reboot_required()
     assert answer is required

@@ -15,7 +15,7 @@ from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.ssh import SshResult, host_files
 from scaler.install.installer import node_installer
 from scaler.install.reference import master, master_bundle, master_credentials, workers
-from scaler.install.reference.found import ComponentFiles, FoundFile
+from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.model.power import Power
 from scaler.model.state import Node
 from scaler.pki.certificates import Pair, alternative_names

@@ -7,7 +7,7 @@ import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from scaler.install.reference.found import ComponentFiles, FoundFile
+from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import master_files, member_files
 from scaler.model import setting_lines
@@ -87,7 +87,9 @@ def test_a_certificate_has_the_references_subject_names_lifetime_and_kind_of_key
     ca = trustme.CA(key_type=trustme.KeyType.RSA)
     like = ca.issue_cert("api.example", "n1", N1.address, key_type=trustme.KeyType.RSA).cert_chain_pems[0].bytes()
     signer = Pair(ca.cert_pem.bytes(), ca.private_key_pem.bytes())
-    pair = alike.issue(like.decode(), signer, lambda name: part("etcd", "").renamed(name, N2), datetime.now(UTC))
+    pair = alike.issue(
+        like.decode(), signer, lambda name: part("etcd", "").replace_identity(name, N2), datetime.now(UTC)
+    )
     old, new = map(x509.load_pem_x509_certificate, (like, pair.certificate))
     assert (new.subject, new.not_valid_after_utc) == (old.subject, old.not_valid_after_utc)
     assert isinstance(new.public_key(), rsa.RSAPublicKey)

@@ -8,7 +8,7 @@ import pytest
 
 from scaler.gateways.ssh.https import HttpResponse
 from scaler.install.masters import TemplateMasters
-from scaler.install.reference.found import ComponentFiles, FoundFile
+from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import Reference
 from scaler.install.reference.master_installer import ReferenceMasters

@@ -14,7 +14,7 @@ from scaler.facts.scripts import identity
 from scaler.gateways.ssh import SshResult
 from scaler.install.reference import stored, system
 from scaler.install.reference.build import differences
-from scaler.install.reference.found import FoundFile
+from scaler.install.reference.component_files import FoundFile
 from scaler.install.reference.workers import ModelWorkers, entries_to_add
 from tests.fakes.context import host
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
@@ -59,7 +59,7 @@ def test_a_secret_is_copied_once_and_only_its_owner_may_read_it(tmp_path: Path) 
     files[OTHER] = {"text": "password = s3cr3t"}
     (message,) = stored.copy_secrets(ssh, cluster)
     assert "s3cr3t" not in message
-    assert stored.place_of(tmp_path, OTHER).stat().st_mode & 0o077 == 0
+    assert stored.local_path(tmp_path, OTHER).stat().st_mode & 0o077 == 0
     files[OTHER] = {"text": "password = other"}
     assert list(stored.copy_secrets(ssh, cluster)) == []
     model = ModelWorkers(tmp_path).usable_model()
@@ -85,14 +85,14 @@ def test_a_new_model_does_not_take_a_former_plain_file_for_its_secret(tmp_path: 
 )
 def test_a_model_without_a_file_that_no_node_needs_is_still_used(path: str) -> None:
     running = worker(2)
-    running.found.files.update({path: FoundFile(text="x"), "/etc/sysctl.d/new.conf": FoundFile(text="x")})
+    running.setup.files.update({path: FoundFile(text="x"), "/etc/sysctl.d/new.conf": FoundFile(text="x")})
     assert list(differences(model_of(worker(1)), running)) == [naming("n2", "/etc/sysctl.d/new.conf", "not in")]
 
 
 def model_with(hosts: str) -> WorkerModel:
     workers = worker(1), worker(2)
     for each in workers:
-        each.found = each.found.model_copy(update={"hosts": hosts})
+        each.setup = each.setup.model_copy(update={"hosts": hosts})
     return model_of(*workers)
 
 

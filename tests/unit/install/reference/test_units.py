@@ -11,7 +11,7 @@ import pytest
 from scaler.facts.scripts import boot, files
 from scaler.install.reference import bundle
 from scaler.install.reference.build import differences
-from scaler.install.reference.found import ComponentFiles, FoundFile
+from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.reference.worker import RunningWorker
 from scaler.model.worker_model import NodeValues
 from tests.messages import naming
@@ -43,7 +43,7 @@ class Systemd:
         for script in (files, boot):
             monkeypatch.setattr(script, "output", self.output)
             monkeypatch.setattr(script, "processes", lambda names: [p for p in self.running if p.name in names])
-        monkeypatch.setattr(files, "OF_THE_HOST", re.compile(f"(?!{re.escape(str(root))})"))
+        monkeypatch.setattr(files, "HOST_SPECIFIC", re.compile(f"(?!{re.escape(str(root))})"))
         monkeypatch.setattr(files, "ENABLED", f"{root}/*.service")
         monkeypatch.setitem(files.DEFAULTS, "crio", (f"{root}/crio",))
 
@@ -135,8 +135,8 @@ def test_a_unit_with_rules_for_the_apis_address_runs_first_but_no_unit_that_hold
 
 def test_the_user_of_a_unit_is_created_and_owns_its_files(tmp_path: Path) -> None:
     running = worker(1)
-    running.found.files[f"{UNIT}.d/user.conf"] = FoundFile(text="User=k8s\nSupplementaryGroups=adm 17")
-    running.found.owners.update({"/k/kubeconfig": "k8s:staff", OTHER: "alice:alice"})
+    running.setup.files[f"{UNIT}.d/user.conf"] = FoundFile(text="User=k8s\nSupplementaryGroups=adm 17")
+    running.setup.owners.update({"/k/kubeconfig": "k8s:staff", OTHER: "alice:alice"})
     model = model_of(running)
     wanted = installed(model, tmp_path)
     assert ([each["name"] for each in wanted["users"]], wanted["groups"]) == (["k8s"], ["adm"])

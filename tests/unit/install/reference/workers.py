@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install.reference.build import build
-from scaler.install.reference.found import ComponentFiles, FoundFile, FoundKubeconfig
+from scaler.install.reference.component_files import ComponentFiles, FoundFile, FoundKubeconfig
 from scaler.install.reference.worker import RunningWorker
 from scaler.model.worker_model import ControlPlane
 from tests.unit.examples import node
