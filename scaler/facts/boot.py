@@ -40,4 +40,6 @@ class CurrentBoot(Value):
 
 def read(ssh: Ssh, host: Host, *, required: bool = False) -> CurrentBoot:
     """Read the boot of ``host``; with ``required`` also whether its system asks for a reboot, which takes seconds."""
-    return host_script.read(ssh, host, "boot.current", {"ask": required}, CurrentBoot, failed="its boot cannot be read")
+    return host_script.read(
+        ssh, host, "boot.current", {"ask": required}, CurrentBoot, failed="its boot state could not be read"
+    )

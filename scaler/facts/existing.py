@@ -67,7 +67,7 @@ def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> ClusterTraces:
     balancer_ports = () if settings.loadbalancer == "external" else (settings.api_port,)
     ca = _ca(cluster).decode("ascii", "ignore")
     request = {"wanted_ports": sorted({*PORTS, *balancer_ports}), "endpoint": settings.api_endpoint, "ca": ca}
-    failed = "cannot check whether a cluster is there already"
+    failed = "cannot check for an existing cluster"
     return host_script.read(ssh, host, "existing.read", request, ClusterTraces, failed=failed)
 
 

@@ -26,12 +26,12 @@ def full_sized(address: str, what: str) -> str:
     return (
         # The first packet may have to wait for ARP, or for a route that is still being announced.
         f"i=0; until ping -c 1 -W 1 -s 56 {address} >/dev/null 2>&1; do i=$((i + 1)); "
-        f"[ $i -lt 8 ] || {{ echo 'no answer to ICMP from {what}: the size of packets cannot be tried'; exit 3; }}; "
+        f"[ $i -lt 8 ] || {{ echo 'no answer to ICMP from {what}: large packets cannot be tested'; exit 3; }}; "
         f"done; dev={device}; mtu=$(cat /sys/class/net/${{dev:=eth0}}/mtu); "
         f"f=$({_FRAGMENTED}); a={text}; {big} && exit 0; {big}; s=$?; b={text}; "
         '[ $s = 0 ] && [ "$a" = "$b" ] && exit 0; '
         # Cilium sets the MTU on the pod's route, where busybox cannot read it, and loses fragments of ICMP.
         f'[ "$a" = "$b" ] && [ "$f" != "$({_FRAGMENTED})" ] && '
-        f'{{ echo "the route to {what} has a smaller MTU than $dev: the size of packets cannot be tried"; exit 3; }}; '
+        f'{{ echo "the route to {what} has a smaller MTU than $dev: large packets cannot be tested"; exit 3; }}; '
         f'echo "a packet of $mtu bytes, the MTU of $dev, to {what} was lost; small ones come back"; exit 1'
     )

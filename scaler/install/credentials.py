@@ -80,7 +80,7 @@ def _check_prepared(cluster: Cluster, host: Host, now: datetime) -> None:
     for name, (ca, subject, _) in _leaves(cluster, host).items():
         if (prepared / f"{name}.crt").exists():
             if not (prepared / f"{name}.key").is_file():
-                raise InputError(f"{prepared / name}.key is missing", hint="put it there, or delete its certificate")
+                raise InputError(f"{prepared / name}.key is missing", hint="add the key, or delete its certificate")
             must_be_private(prepared / f"{name}.key")
             wanted = (*subject.dns, *subject.addresses)
             check_leaf(str(prepared / name), read_pair(prepared, name), ca.certificate, wanted, now)
@@ -95,8 +95,9 @@ def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
     trusted = bundles.certificates(kubeconfig.read(settings.admin_kubeconfig).ca)
     if trusted and not any(ca.public_key() == signer.public_key() for ca in trusted):
         raise InputError(
-            f"{pki}/ca.key is of {signer.subject.rfc4514_string()}, which {settings.admin_kubeconfig} does not trust",
-            hint=f"give that kubeconfig and all nodes the certificates in {pki}/ca.crt first, or put the key of the CA "
+            f"{pki}/ca.key is the key of the CA {signer.subject.rfc4514_string()}, "
+            f"which {settings.admin_kubeconfig} does not trust",
+            hint=f"first add the CAs in {pki}/ca.crt to that kubeconfig and to all nodes, or put the key of the CA "
             "that they trust into ca.key; nothing was changed",
         )
 

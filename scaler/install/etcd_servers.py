@@ -39,8 +39,8 @@ def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.F
     changed = setting_lines.with_changes(texts, "etcd-servers", ",".join(urls))
     if not changed or UNIT not in setup.units:
         raise PreflightError(
-            f"{host.name}: no file of a running kube-apiserver.service has the value of --etcd-servers",
-            hint="write the list in its unit, or in an environment file without secrets",
+            f"{host.name}: kube-apiserver.service is not running, or none of its files sets --etcd-servers",
+            hint="set --etcd-servers in the unit, or in an environment file without secrets",
         )
     return [host_files.FileChange(path, texts[path], text) for path, text in changed.items()]
 

@@ -256,7 +256,7 @@ class TemplateMasters(MasterInstaller):
         for path in sorted((settings.pki_dir / "hosts" / host.name).glob("*.crt")):
             until = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
             expiries.append(f"{path.stem} until {until:%Y-%m-%d}")
-        expiries.append(f"those that scaler issued for at most {LEAF_LIFE.days} days from their issue")
+        expiries.append(f"certificates from scaler for at most {LEAF_LIFE.days} days after they were issued")
         cas = bundles.own_cas((settings.pki_dir / ("etcd-ca.crt" if group == "etcd" else "ca.crt")).read_bytes())
         keys = "" if group == "etcd" else "; and the keys of the cluster's CA and service accounts, which do not expire"
         return (

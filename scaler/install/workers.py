@@ -238,7 +238,10 @@ class TemplateWorkers(WorkerInstaller):
         if kubelet in binaries_for(settings, hosts, worker_binaries):
             output = run([str(session.store.path(kubelet)), "--version"]).out.strip()
             if not output.endswith(f" v{settings.kubernetes_version}"):
-                raise IntegrityError(f"{kubelet.path} says {output!r}", hint="put the right file into the store")
+                raise IntegrityError(
+                    f"{kubelet.path} reports the version {output!r}",
+                    hint=f"put the kubelet of v{settings.kubernetes_version} into the store",
+                )
         return NodeBuild()
 
     def check_authentication(self, master_without_tokens: str) -> None:
@@ -246,7 +249,8 @@ class TemplateWorkers(WorkerInstaller):
         if master := master_without_tokens:
             raise PreflightError(
                 f"the API server on {master} accepts no bootstrap tokens (--enable-bootstrap-token-auth)",
-                hint="workers of an adopted cluster need none: scaler adopt ADDRESS --name NAME; nothing was changed",
+                hint="to add workers without tokens, adopt the cluster: scaler adopt ADDRESS --name NAME; "
+                "nothing was changed",
             )
 
     def describe_prefetch(self, settings: Settings) -> list[str]:

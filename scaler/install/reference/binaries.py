@@ -55,7 +55,7 @@ def architecture_errors(
     return {
         name: PreflightError(
             f"is {actual}, but it would get the programs of {source}, which are for {wanted}",
-            hint=f"use an {wanted} host, or a reference that is {actual}",
+            hint=f"use an {wanted} host, or a reference host with the architecture {actual}",
         )
         for name, machine in machines.items()
         # Preflight reports a host that does not answer.
@@ -106,7 +106,7 @@ def _fetch(ssh: SshFiles, host: Host, path: str, target: Path) -> None:
     try:
         ssh.fetch(host, path, copy)
         if sha256(copy) != target.name:
-            raise IntegrityError(f"{host.name} has another build")
+            raise IntegrityError(f"the file on {host.name} has a different SHA-256")
         copy.replace(target)
     finally:
         copy.unlink(missing_ok=True)

@@ -53,7 +53,9 @@ def build(
     candidates = [each for each in workers if reference in {"", each.node.name}]
     if not candidates:
         known = ", ".join(each.node.name for each in workers) or "none"
-        raise InputError(f"--reference {reference} is no Ready worker that could be read", hint=f"workers: {known}")
+        raise InputError(
+            f"--reference {reference} is not a Ready worker, or could not be read", hint=f"workers: {known}"
+        )
     models = []
     for worker in candidates:
         try:
@@ -215,7 +217,7 @@ def _file_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tup
         if not file.compare or (actual and file.secret):
             continue
         if actual is None or actual.text is None:
-            yield path, "has a secret, unlike the model's" if actual else "is missing"
+            yield path, "has a secret, but the model's file has none" if actual else "is missing"
             continue
         lines, *allowed = (
             [line for line in text.split("\n") if not (worker.route(line) or is_backend(line))]

@@ -170,7 +170,7 @@ def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
     setup = part.setup
     yield from (f"no {name} runs as {name}.service" for name in components if f"{name}.service" not in setup.units)
     yield from (
-        f"{path} has another user than root"
+        f"{path} sets a User= other than root"
         for path in setup.files
         if re.search(r"(?m)^User=(?!root\b)\w", setup.text(path))
     )

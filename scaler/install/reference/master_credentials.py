@@ -89,8 +89,8 @@ def _refuse_missing(cas: Iterable[Ca], pki_dir: Path) -> None:
     if missing:
         raise InputError(
             "\n".join(sorted(missing)),
-            hint="fetch what is on the hosts: scaler adopt --refresh --with-keys; copy others from the machine that "
-            "created the cluster, with mode 0600; nothing was changed",
+            hint="fetch the keys that are on the hosts: scaler adopt --refresh --with-keys; copy the other keys from "
+            "the machine that created the cluster, with mode 0600; nothing was changed",
         )
 
 

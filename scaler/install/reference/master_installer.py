@@ -169,7 +169,7 @@ class ReferenceMasters(MasterInstaller):
         if not (source := plan.from_master):
             return []
         return [
-            f"Copy from {source.reference}, with the host's own address and members: {', '.join(source.copied)}.",
+            f"Copy from {source.reference}, with the host's own address and etcd members: {', '.join(source.copied)}.",
             f"Issue from the same CAs, with the same subjects: {', '.join(source.issued)}.",
         ]
 

@@ -278,7 +278,7 @@ def _check_hosts(ssh: Ssh, hosts: Sequence[Host], files: Mapping[str, PodFile], 
         elif required := {path: file for path, file in missing.items() if file.required}:
             raise PreflightError(
                 "\n".join([f"pods on {name} would have no network: it lacks {describe(required)}", *causes]),
-                hint="each node has its own of these files, or no Ready node could provide them: put them "
+                hint="these files differ on each node, or no Ready node could provide them: put them "
                 f"on {name}, or list them under 'ignored' in the worker model's {stored.INDEX}; nothing was changed",
             )
         elif missing:

@@ -60,7 +60,7 @@ def replace(directory: Path, model: WorkerModel) -> str:
             # sample password, is outdated.
             if file.secret and path not in plain and (provided := local_path(directory, path)).is_file():
                 write_atomically(local_path(partial, path), provided.read_bytes(), mode=0o600)
-        kept = f"; the former one is in {directory.rename(old)}" if directory.exists() else ""
+        kept = f"; the previous model is in {directory.rename(old)}" if directory.exists() else ""
     return f"wrote the model of {model.reference} to {directory}{kept}"
 
 
@@ -103,7 +103,7 @@ def _must_know_placeholders(path: Path, content: str) -> None:
     known = (*NodeValues._fields, *PEER_FIELDS)
     for found in PLACEHOLDER.finditer(content):
         if found[1] not in known:
-            raise InputError(f"{path}: unknown placeholder {found[0]}", hint=f"there are: {', '.join(known)}")
+            raise InputError(f"{path}: unknown placeholder {found[0]}", hint=f"valid placeholders: {', '.join(known)}")
 
 
 def copy_secrets(ssh: Ssh, cluster: Cluster) -> Iterator[str]:

@@ -161,7 +161,7 @@ class ModelWorkers(WorkerInstaller):
     def describe_prefetch(self, settings: Settings) -> list[str]:
         """Refer to the model's index, which lists the programs."""
         del settings
-        return [f"Keep in {CACHE} the programs that {self._directory / stored.INDEX} lists, and no others."]
+        return [f"Keep only the programs listed in {self._directory / stored.INDEX} in {CACHE}."]
 
     def prefetch_playbook(self) -> tuple[str, dict[str, Any]]:
         """Return the playbook, with the model's programs."""
@@ -242,12 +242,12 @@ class ModelNodes(NodeInstaller):
         """Describe the model's files, programs, units and images."""
         model, compared = self._model, self._source.compared
         origin = "the reference master's node" if self._from_master else settings.worker_model
-        same = f", as the running node {compared} has them" if compared else ""
+        same = f", which match the running node {compared}" if compared else ""
         copied = pod_files.describe({path: file for path, file in model.pod_files.items() if file.copied})
         units = ", ".join(unit.removesuffix(".service") for unit in model.units)
         return [
             f"Write the {len(model.files)} files of {origin}{same}.",
-            *([f"Among them, copy from a running node: {copied}."] if copied else []),
+            *([f"These files include copies from a running node: {copied}."] if copied else []),
             f"Install {', '.join(PurePosixPath(path).name for path in model.programs)}.",
             f"Create missing directories, and start {units}.",
             *(f"Import the image {image}." for image in self._source.images),
@@ -407,7 +407,7 @@ def _read_running(
     if errors:
         raise PreflightError(
             "\n".join(["the worker model cannot be compared with a running node:", *errors]),
-            hint="repair the access to one of them; nothing was changed",
+            hint="fix the error on one of these nodes; nothing was changed",
         )
     return None
 

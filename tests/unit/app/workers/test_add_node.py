@@ -214,7 +214,7 @@ def test_a_kubelet_that_reports_another_version_is_refused(live: FakeSession, mo
     monkeypatch.setattr("platform.machine", lambda: "x86_64")
     (live.scratch / "store").mkdir()
     live.store = VerifiedStore(live.scratch / "store", "Kubernetes v1.20.12")  # type: ignore[assignment]
-    with pytest.raises(IntegrityError, match=r"says 'Kubernetes v1\.20\.12'"):
+    with pytest.raises(IntegrityError, match=r"reports the version 'Kubernetes v1\.20\.12'"):
         prepared(live, "n1")
 
 
