@@ -1,11 +1,11 @@
-"""Read the connections and kubeconfigs of a host that lead to API servers, with one command that changes nothing."""
+"""Read a host's kubeconfigs and its connections to API servers, with one read-only command."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import API_SERVER_PORT
-from scaler.facts.credentials import OF_NODES, OF_OTHERS
+from scaler.facts.credentials import NODE_DIRECTORIES, OTHER_DIRECTORIES
 from scaler.gateways.ssh import host_script
 from scaler.model.api_clients import HostClients
 
@@ -17,11 +17,14 @@ if TYPE_CHECKING:
 
 SECONDS = 20.0
 # ~ is the home directory of any user.
-PLACES = (*OF_NODES, "/var/lib/kubelet/*config", "~/.kube", "~/*kubeconfig*", "~/*.conf", *OF_OTHERS)
+PLACES = (*NODE_DIRECTORIES, "/var/lib/kubelet/*config", "~/.kube", "~/*kubeconfig*", "~/*.conf", *OTHER_DIRECTORIES)
 
 
 def inspect(ssh: Ssh, host: Host, servers: Iterable[str], port: int = API_SERVER_PORT) -> HostClients:
-    """Return the kubeconfigs on ``host``, its connections to ``port`` of ``servers``, and those to its API server."""
+    """Return the kubeconfigs and the API connections of ``host``.
+
+    Outgoing connections count if they go to ``port`` of ``servers``, incoming ones if they reach the host's API server.
+    """
     request = {"servers": sorted(servers), "port": port, "places": PLACES}
     failed = "its connections and kubeconfigs could not be read"
     return host_script.read(ssh, host, "api_clients.read", request, HostClients, failed=failed, timeout=SECONDS)

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 NODE = ("kubelet", "kube-proxy")
 CONTROL_PLANE = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"})
-# The flags of the control plane and etcd that name what a new master must not have yet.
-_OWN_FILES = (
+# Flags of the control plane and etcd whose paths must not exist on a host that becomes a master.
+_LEFTOVER_FLAGS = (
     "cert-file",
     "peer-cert-file",
     "wal-dir",
@@ -33,8 +33,9 @@ DIRECTORY = "/var/lib/kubelet"
 class Parts(NamedTuple):
     """The node's units and directories, and the files that its kubelet and kube-proxy authenticate with.
 
-    ``programs`` are the directories of its binaries; ``control_plane`` are components of the control plane that also
-    run there, ``stopped`` the units, certificates and data of those that do not. ``server`` is the kubelet's.
+    ``programs``: the directories of the node's binaries. ``control_plane``: the control-plane components that run on
+    the host. ``stopped``: the unit files, certificates and data of control-plane components that are installed but do
+    not run. ``server``: the URL in the kubelet's kubeconfig.
     """
 
     units: tuple[str, ...]
@@ -50,18 +51,18 @@ class Parts(NamedTuple):
 
 
 def inspect(ssh: Ssh, host: Host) -> Parts:
-    """Read the parts from the units of ``host``, whatever their names are, and from the files that these name."""
-    found = {unit.component: unit for unit in collect.inspect(ssh, host).units}
-    kubelet, proxy = (_component(found.get(name), name) for name in NODE)
+    """Read the node's layout from the units of ``host``, whatever their names, and from their configuration files."""
+    units = {unit.component: unit for unit in collect.inspect(ssh, host).units}
+    kubelet, proxy = (_component(units.get(name), name) for name in NODE)
     kubeconfigs = (
         _value(kubelet, "kubeconfig"),
         _value(kubelet, "bootstrap-kubeconfig"),
         _value(proxy, "kubeconfig", "clientConnection.kubeconfig"),
     )
-    binaries = [_binary(unit) for unit in found.values() if unit.component in {*NODE, "containerd"}]
+    binaries = [_binary(unit) for unit in units.values() if unit.component in {*NODE, "containerd"}]
     return Parts(
         units=tuple(
-            PurePosixPath(found[name].files[0].path).name for name in NODE if name in found and found[name].files
+            PurePosixPath(units[name].files[0].path).name for name in NODE if name in units and units[name].files
         ),
         programs=tuple(dict.fromkeys(str(PurePosixPath(path).parent) for path in binaries if path.startswith("/"))),
         runtime=_value(kubelet, "container-runtime-endpoint", "containerRuntimeEndpoint"),
@@ -69,24 +70,24 @@ def inspect(ssh: Ssh, host: Host) -> Parts:
         certificates=_value(kubelet, "cert-dir") or f"{DIRECTORY}/pki",
         kubeconfigs=tuple(path for path in kubeconfigs if path),
         key=_value(kubelet, "tls-private-key-file", "tlsPrivateKeyFile"),
-        control_plane=tuple(unit.component for unit in found.values() if unit.component in CONTROL_PLANE and unit.argv),
+        control_plane=tuple(unit.component for unit in units.values() if unit.component in CONTROL_PLANE and unit.argv),
         stopped=tuple(
             path
-            for unit in found.values()
+            for unit in units.values()
             if unit.component in CONTROL_PLANE and not unit.argv
-            for path in _files_of(unit)
+            for path in _leftover_paths(unit)
         ),
-        server=next((unit.api.server for unit in found.values() if unit.component == "kubelet" and unit.api), ""),
+        server=next((unit.api.server for unit in units.values() if unit.component == "kubelet" and unit.api), ""),
     )
 
 
-def _files_of(unit: Unit) -> list[str]:
+def _leftover_paths(unit: Unit) -> list[str]:
     """Return the unit file, the certificates and the data of a component of the control plane."""
     component = _component(unit, unit.component)
     fields = {"cert-file": "client-transport-security.cert-file", "peer-cert-file": "peer-transport-security.cert-file"}
-    paths = [_value(component, flag, fields.get(flag, flag)) for flag in _OWN_FILES]
+    paths = [_value(component, flag, fields.get(flag, flag)) for flag in _LEFTOVER_FLAGS]
     data = _value(component, "data-dir", "data-dir").rstrip("/")
-    # Others may use a directory that is not named after etcd.
+    # Other programs may share a directory that is not named after etcd, so only member/ counts there.
     paths.append(data if not data or "etcd" in PurePosixPath(data).name else f"{data}/member")
     return [path for path in (*(file.path for file in unit.files[:1]), *paths) if path.startswith("/")]
 

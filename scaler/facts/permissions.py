@@ -1,4 +1,4 @@
-"""Ask the API server what the users of a new master may do: installers bind different roles to different users."""
+"""Check the RBAC permissions of a new master's users: installers bind different roles to different users."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def must_reach_kubelets(kube: Kube, user: str, groups: Sequence[str]) -> None:
-    """Raise PreflightError if kubelets would refuse an API server that is ``user``."""
+    """Raise PreflightError if kubelets would refuse an API server that authenticates as ``user``."""
     if not _may_create(kube, user, groups, resource="nodes", subresource="proxy"):
         raise PreflightError(
             f"the API server's user {user} may not use kubelets: kubectl logs and exec would fail",
@@ -24,9 +24,13 @@ def must_reach_kubelets(kube: Kube, user: str, groups: Sequence[str]) -> None:
 
 def may_renew(kube: Kube, node: str) -> bool:
     """Return whether the cluster approves a kubelet's request for its next client certificate."""
-    what = {"group": "certificates.k8s.io", "resource": "certificatesigningrequests", "subresource": "selfnodeclient"}
-    return _may_create(kube, f"system:node:{node}", ["system:nodes"], **what)
+    attributes = {
+        "group": "certificates.k8s.io",
+        "resource": "certificatesigningrequests",
+        "subresource": "selfnodeclient",
+    }
+    return _may_create(kube, f"system:node:{node}", ["system:nodes"], **attributes)
 
 
-def _may_create(kube: Kube, user: str, groups: Sequence[str], **what: str) -> bool:
-    return kube.allows(user, [*groups, "system:authenticated"], verb="create", **what)
+def _may_create(kube: Kube, user: str, groups: Sequence[str], **attributes: str) -> bool:
+    return kube.allows(user, [*groups, "system:authenticated"], verb="create", **attributes)

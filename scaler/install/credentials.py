@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host, Settings
 
-    # Names for serving certificates, by the flag of the certificate.
+    # Subject alternative names, by the flag of their serving certificate, like --tls-cert-file.
     Names = Mapping[str, Sequence[str]]
 
 CA_NAMES = ("ca", "etcd-ca", "front-proxy-ca")
@@ -75,15 +75,15 @@ def check_pki(cluster: Cluster, hosts: Sequence[Host], now: datetime) -> None:
 
 
 def _check_prepared(cluster: Cluster, host: Host, now: datetime) -> None:
-    """Check each certificate that was prepared for ``host``: its CA, its key and its names."""
-    ready = cluster.settings.pki_dir / "hosts" / host.name
+    """Check the CA, key and names of each certificate that the operator has put into pki_dir/hosts for ``host``."""
+    prepared = cluster.settings.pki_dir / "hosts" / host.name
     for name, (ca, subject, _) in _leaves(cluster, host).items():
-        if (ready / f"{name}.crt").exists():
-            if not (ready / f"{name}.key").is_file():
-                raise InputError(f"{ready / name}.key is missing", hint="put it there, or delete its certificate")
-            must_be_private(ready / f"{name}.key")
+        if (prepared / f"{name}.crt").exists():
+            if not (prepared / f"{name}.key").is_file():
+                raise InputError(f"{prepared / name}.key is missing", hint="add the key, or delete its certificate")
+            must_be_private(prepared / f"{name}.key")
             wanted = (*subject.dns, *subject.addresses)
-            check_leaf(str(ready / name), read_pair(ready, name), ca.certificate, wanted, now)
+            check_leaf(str(prepared / name), read_pair(prepared, name), ca.certificate, wanted, now)
 
 
 def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
@@ -95,14 +95,15 @@ def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
     trusted = bundles.certificates(kubeconfig.read(settings.admin_kubeconfig).ca)
     if trusted and not any(ca.public_key() == signer.public_key() for ca in trusted):
         raise InputError(
-            f"{pki}/ca.key is of {signer.subject.rfc4514_string()}, which {settings.admin_kubeconfig} does not trust",
-            hint=f"give that kubeconfig and all nodes the certificates in {pki}/ca.crt first, or put the key of the CA "
+            f"{pki}/ca.key is the key of the CA {signer.subject.rfc4514_string()}, "
+            f"which {settings.admin_kubeconfig} does not trust",
+            hint=f"first add the CAs in {pki}/ca.crt to that kubeconfig and to all nodes, or put the key of the CA "
             "that they trust into ca.key; nothing was changed",
         )
 
 
-def given_names(cluster: Cluster, flag: str) -> tuple[str, ...]:
-    """Return the names that the inventory adds to the serving certificate in ``flag``."""
+def extra_sans(cluster: Cluster, flag: str) -> tuple[str, ...]:
+    """Return the inventory's extra SANs: the API server's if ``flag`` is --tls-cert-file, else etcd's."""
     settings = cluster.settings
     return settings.kube_apiserver_cert_sans if flag == "--tls-cert-file" else settings.etcd_cert_sans
 
@@ -116,16 +117,16 @@ def _with_names(subject: CertificateSubject, names: Iterable[str]) -> Certificat
 def apiserver_subject(cluster: Cluster, host: Host) -> CertificateSubject:
     """Return the certificate subject of the API server on ``host``, with the names and addresses of the inventory."""
     settings = cluster.settings
-    first = str(next(ipaddress.ip_network(settings.service_networks[0]).hosts()))
+    service_ip = str(next(ipaddress.ip_network(settings.service_networks[0]).hosts()))
     service = "kubernetes.default.svc"
     dns = ("kubernetes", "kubernetes.default", service, f"{service}.{settings.cluster_domain}", "localhost", host.name)
     balancers = (name for balancer in cluster.loadbalancers for name in (balancer.name, balancer.address))
-    own = CertificateSubject("kube-apiserver", dns=dns, addresses=(host.address, first, "127.0.0.1"))
+    own = CertificateSubject("kube-apiserver", dns=dns, addresses=(host.address, service_ip, "127.0.0.1"))
     return _with_names(own, (settings.api_host, *balancers, *settings.kube_apiserver_cert_sans))
 
 
 def etcd_subject(host: Host, names: Iterable[str] = ()) -> CertificateSubject:
-    """Return the certificate subject of the etcd member on ``host``, with more ``names``."""
+    """Return the certificate subject of the etcd member on ``host``, with ``names`` as extra SANs."""
     return _with_names(
         CertificateSubject(host.name, dns=(host.name, "localhost"), addresses=(host.address, "127.0.0.1")), names
     )
@@ -152,22 +153,27 @@ def _leaves(
 def issue_files(
     cluster: Cluster, host: Host, now: datetime, *, etcd_only: bool = False, names: Names | None = None
 ) -> dict[str, bytes]:
-    """Return all of ``host``'s credentials by the names of their files.
+    """Return all of ``host``'s credentials by file name.
 
-    A certificate and key that exist in ``pki_dir``/hosts/<host>/ are used as they are; missing ones are issued, the
-    serving certificates also with ``names``.
+    A certificate and key that exist in ``pki_dir``/hosts/<host>/ are used as they are. Missing certificates are issued,
+    with ``names`` as extra SANs of the serving certificates.
     """
     pki, files = cluster.settings.pki_dir, dict[str, bytes]()
-    ca, ready = read_pair(pki, "ca"), pki / "hosts" / host.name
+    ca, prepared = read_pair(pki, "ca"), pki / "hosts" / host.name
     for name, (issuer, subject, usages) in _leaves(cluster, host, etcd_only=etcd_only).items():
-        whole = _with_names(subject, (names or {}).get(_FLAGS.get(name, ""), ()))
-        pair = read_pair(ready, name) if (ready / f"{name}.crt").exists() else issue(issuer, whole, usages, now)
+        full_subject = _with_names(subject, (names or {}).get(_FLAGS.get(name, ""), ()))
+        pair = (
+            read_pair(prepared, name)
+            if (prepared / f"{name}.crt").exists()
+            else issue(issuer, full_subject, usages, now)
+        )
         files |= {f"{name}.crt": pair.certificate, f"{name}.key": pair.key}
     if etcd_only:
         return files | {name: bundles.read(pki / name) for name in ("ca.crt", "etcd-ca.crt")}
     for name in (*(f"{a}.crt" for a in CA_NAMES), "ca.key", "sa.pub", "sa.key", "encryption.yaml"):
         files[name] = bundles.read(pki / name)
-    # The controller manager signs only with a file of one certificate; it gets this one if ca.crt has more.
+    # The controller manager's signing file must hold exactly one certificate. It uses ca-signer.crt if ca.crt is a
+    # bundle.
     files["ca-signer.crt"] = bundles.as_pem(signing_certificate(ca))
     local = f"https://{host.address}:6443"
     for name in ("controller-manager", "scheduler"):

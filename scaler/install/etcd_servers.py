@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from scaler.errors import PreflightError, StepError
 from scaler.gateways.ssh import host_files
-from scaler.install.reference.found import find
+from scaler.install.reference.component_files import find
 from scaler.model import setting_lines
 
 if TYPE_CHECKING:
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 UNIT = "kube-apiserver.service"
-# With its defaults an API server closes its port, and then waits a minute for watches, which never end by themselves.
-# Other requests get 5 s from then on.
-_END = r"""
+# By default a stopping API server closes its port, and then waits a minute for watches, which never end by themselves.
+# This script kills it 5 s after the port has closed, which leaves other requests time to finish.
+_STOP_OR_RESTART = r"""
 unit=kube-apiserver.service; pid=$(systemctl show --property=MainPID $unit | cut -d= -f2)
 systemctl "$1" $unit & job=$!
 left=50
@@ -33,27 +33,27 @@ wait $job || exit
 
 
 def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.FileChange]:
-    """Return how the files of the running API server have to change; raises PreflightError if none has the list."""
-    found = find(ssh, host, ["kube-apiserver"])
-    texts = {path: found.text(path) for path in found.files}
+    """Return the file changes that set --etcd-servers to ``urls``; raises PreflightError if no file has the flag."""
+    setup = find(ssh, host, ["kube-apiserver"])
+    texts = {path: setup.text(path) for path in setup.files}
     changed = setting_lines.with_changes(texts, "etcd-servers", ",".join(urls))
-    if not changed or UNIT not in found.units:
+    if not changed or UNIT not in setup.units:
         raise PreflightError(
-            f"{host.name}: no file of a running kube-apiserver.service has the value of --etcd-servers",
-            hint="write the list in its unit, or in an environment file without secrets",
+            f"{host.name}: kube-apiserver.service is not running, or none of its files sets --etcd-servers",
+            hint="set --etcd-servers in the unit, or in an environment file without secrets",
         )
     return [host_files.FileChange(path, texts[path], text) for path, text in changed.items()]
 
 
 def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
-    """Write the list for the next start."""
+    """Set --etcd-servers to ``urls`` in the API server's files, without a restart."""
     for change in find_changes(ssh, host, urls):
         if change.new != change.old:
             host_files.replace(ssh, host, change, then="systemctl daemon-reload")
 
 
-def end_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:
-    """Stop or restart an API server that is in no load balancer."""
-    result = ssh.run(host, ["sh", "-c", _END, "end", verb], timeout=180)
+def stop_or_restart_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:
+    """Stop or restart an API server without waiting for watches; it must not be a load balancer's backend."""
+    result = ssh.run(host, ["sh", "-c", _STOP_OR_RESTART, "end", verb], timeout=180)
     if result.status != 0:
         raise StepError(f"{host.name}: systemctl {verb} kube-apiserver: {result.err.strip()}")

@@ -1,6 +1,6 @@
-"""Read what the inventory of an adopted cluster needs.
+"""Read the facts from which ``scaler adopt`` writes an inventory.
 
-Keys leave the host only as a part of an administrator's kubeconfig, if that is requested.
+Keys leave the host only as part of an administrator's kubeconfig, and only on request.
 """
 
 import base64
@@ -29,9 +29,9 @@ from scaler.facts.scripts.common import (
 from scaler.facts.scripts.components import read as read_units
 from scaler.facts.scripts.running import proxy_mode
 
-# Programs that stand beside a component, by the component.
-BESIDE = {"kubelet": ("kubectl",), "kube-apiserver": ("kubectl",), "etcd": ("etcdctl", "etcdutl")}
-ADMINS = (
+# The command-line tools that are usually installed with each component.
+TOOLS = {"kubelet": ("kubectl",), "kube-apiserver": ("kubectl",), "etcd": ("etcdctl", "etcdutl")}
+ADMIN_KUBECONFIGS = (
     "/root/.kube/config",
     "/etc/kubernetes/admin.conf",
     "/etc/kubernetes/admin.kubeconfig",
@@ -40,27 +40,27 @@ ADMINS = (
     "/root/admin.kubeconfig",
     "/home/*/admin.kubeconfig",
 )
-NAMED = re.compile(r"(?:certificate-authority|client-certificate|client-key):\s*[\"']?([^\s\"']+)")
+CREDENTIAL_PATH = re.compile(r"(?:certificate-authority|client-certificate|client-key):\s*[\"']?([^\s\"']+)")
 TAG = re.compile(r"image: \S*:v?(\d+\.\d+\.\d+)")
-SETTINGS_OF_ETCD = re.compile(r"ETCD_[A-Z_]*(?:URLS|NAME|CLUSTER|CLUSTER_STATE|CLUSTER_TOKEN|FILE|DIR|BYTES|AUTH)$")
+ETCD_VARIABLE = re.compile(r"ETCD_[A-Z_]*(?:URLS|NAME|CLUSTER|CLUSTER_STATE|CLUSTER_TOKEN|FILE|DIR|BYTES|AUTH)$")
 
 
-def binaries(running: Iterable[Process], hashed: Callable[[str], str]) -> Json:
-    """Return path and SHA-256 of each component's binary, and of the programs beside it."""
+def binaries(running: Iterable[Process], hash_file: Callable[[str], str]) -> Json:
+    """Return path and SHA-256 of each component's binary, and of its command-line tools."""
     found = {}
     for process in running:
         path = link(process.path + "/exe")
-        found[process.name] = {"path": path, "sha256": hashed(process.path + "/exe")}
-        for other in BESIDE.get(process.name, ()):
+        found[process.name] = {"path": path, "sha256": hash_file(process.path + "/exe")}
+        for tool in TOOLS.get(process.name, ()):
             for directory in (os.path.dirname(path), "/usr/local/bin", "/usr/bin"):
-                beside = os.path.join(directory, other)
-                if other not in found and os.path.isfile(beside):
-                    found[other] = {"path": beside, "sha256": hashed(beside)}
+                tool_path = os.path.join(directory, tool)
+                if tool not in found and os.path.isfile(tool_path):
+                    found[tool] = {"path": tool_path, "sha256": hash_file(tool_path)}
     return found
 
 
 def certificates(running: Iterable[Process]) -> Dict[str, List[str]]:
-    """Return the certificates that flags and ETCD_* of the components name, by path; keys are left out."""
+    """Return the certificates in the files that flags and ETCD_* variables refer to, by path; never keys."""
     words = [word for each in running for word in (*each.argv[1:], *etcd_environment(each).values())]
     paths = dict.fromkeys(word.rpartition("=")[2] for word in words)
     found = {path: CERTIFICATE.findall(small_text(path)) for path in paths if path.startswith("/")}
@@ -69,26 +69,26 @@ def certificates(running: Iterable[Process]) -> Dict[str, List[str]]:
 
 def etcd_environment(process: Process) -> Dict[str, str]:
     variables = process.environment() if process.name == "etcd" else {}
-    return {name: value for name, value in variables.items() if SETTINGS_OF_ETCD.match(name)}
+    return {name: value for name, value in variables.items() if ETCD_VARIABLE.match(name)}
 
 
 def admin_kubeconfigs() -> Iterator[Json]:
     """Yield the kubeconfigs of administrators with the files that they name."""
-    for path in dict.fromkeys(path for pattern in ADMINS for path in sorted(glob.glob(pattern))):
+    for path in dict.fromkeys(path for pattern in ADMIN_KUBECONFIGS for path in sorted(glob.glob(pattern))):
         text = small_text(path)
-        files = {name: small_file(os.path.join(os.path.dirname(path), name)) for name in NAMED.findall(text)}
+        files = {name: small_file(os.path.join(os.path.dirname(path), name)) for name in CREDENTIAL_PATH.findall(text)}
         if text:
             yield {"path": path, "text": text, "files": {k: base64.b64encode(v).decode() for k, v in files.items()}}
 
 
 def has_marker(marker: str) -> bool:
-    """Return whether the host has what an installer leaves: a path, or PATH:TEXT for a file with that text."""
+    """Return whether the host has an installer's ``marker``: a path, or PATH:TEXT for a file that contains TEXT."""
     path, _, text = marker.partition(":")
     return os.path.exists(path) and text in small_text(path)
 
 
 def read(*, markers: List[str], digests: bool, administrators: bool) -> Json:
-    """Read the host; the ``digests`` of all binaries take some seconds."""
+    """Return the host's units and facts; with ``digests`` also the SHA-256 of each binary, which takes seconds."""
     every = processes((*COMPONENTS, "containerd"))
     running = components(every)
     facts = {

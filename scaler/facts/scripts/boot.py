@@ -9,7 +9,7 @@ from typing import Dict, Iterable, Iterator, List, Optional
 
 from scaler.facts.scripts.common import (
     COMPONENTS,
-    PROGRAMS_IN,
+    SYSTEM_PATH,
     Json,
     output,
     processes,
@@ -18,7 +18,7 @@ from scaler.facts.scripts.common import (
 
 RUNTIMES = ("containerd", "crio", "dockerd", "cri-dockerd")
 STARTED_BY = ("WantedBy", "RequiredBy", "BoundBy", "TriggeredBy")
-# Files that a unit loads at boot.
+# The file of saved iptables rules that each unit loads at boot.
 SAVED_RULES = {"netfilter-persistent": "/etc/iptables/rules.v4", "iptables": "/etc/sysconfig/iptables"}
 
 
@@ -51,7 +51,7 @@ def swap_units() -> List[str]:
 
 
 def swaps() -> Iterator[str]:
-    """Yield what switches swap on at boot, unless a unit switches it off again."""
+    """Yield the files, fstab entries and units that turn swap on at boot; nothing if a unit runs ``swapoff -a``."""
     for path in (*glob.glob("/etc/systemd/system/*.wants/*"), *glob.glob("/etc/systemd/system/kubelet.service.d/*")):
         if any(re.match(r"ExecStart(Pre)?=.*swapoff +(-a|--all)", line) for line in lines(path)):
             return
@@ -65,12 +65,12 @@ def swaps() -> Iterator[str]:
 
 def sysctls(names: Iterable[str]) -> Dict[str, str]:
     """Return, for each sysctl that is 0 after a boot, the file that sets it last."""
-    found = {}
+    disabled_by = {}
     for path in (*configuration("/sysctl.d"), "/etc/sysctl.conf"):
         for key, _, value in (line.partition("=") for line in lines(path)):
             name = key.strip(" \t-").replace("/", ".").replace("ipv4.conf.all.forwarding", "ipv4.ip_forward")
-            found[name] = path if value.strip() == "0" else ""
-    return {name: found[name] for name in names if found.get(name)}
+            disabled_by[name] = path if value.strip() == "0" else ""
+    return {name: disabled_by[name] for name in names if disabled_by.get(name)}
 
 
 def blocked_modules() -> Dict[str, str]:
@@ -82,10 +82,13 @@ def blocked_modules() -> Dict[str, str]:
 
 
 def rules() -> Dict[str, str]:
-    """Return the rules of the table filter by their source. Without a table's name iptables-save loads no module."""
-    found = {"iptables": output("iptables-save"), "iptables-legacy": output("iptables-legacy-save")}
-    found.update({path: "\n".join(lines(path)) for unit, path in SAVED_RULES.items() if enabled(unit + ".service")})
-    tables = {name: re.findall(r"(?ms)^\*filter$(.*?)^COMMIT", content) for name, content in found.items()}
+    """Return the rules of iptables' filter table, by the backend or the saved file that has them.
+
+    iptables-save runs without ``-t``, so that it loads no kernel module.
+    """
+    dumps = {"iptables": output("iptables-save"), "iptables-legacy": output("iptables-legacy-save")}
+    dumps.update({path: "\n".join(lines(path)) for unit, path in SAVED_RULES.items() if enabled(unit + ".service")})
+    tables = {name: re.findall(r"(?ms)^\*filter$(.*?)^COMMIT", content) for name, content in dumps.items()}
     return {name: table[0] for name, table in tables.items() if table}
 
 
@@ -110,10 +113,10 @@ def read(names_of_sysctls: Iterable[str]) -> Json:
 
 
 def reboot_required() -> Optional[bool]:
-    """Return whether the system asks for a reboot; None if it has no way to."""
+    """Return whether the operating system asks for a reboot; None if it cannot report that."""
     if os.path.exists("/run/reboot-required") or os.path.exists("/run/reboot-needed"):
         return True
-    program = shutil.which("needs-restarting", path=PROGRAMS_IN)
+    program = shutil.which("needs-restarting", path=SYSTEM_PATH)
     if program:
         done = subprocess.run([program, "-r"], stdout=subprocess.PIPE, env=dict(os.environ, LC_ALL="C"))
         # dnf also exits with 1 after any error.
@@ -128,12 +131,12 @@ def unit_states(units: Iterable[str]) -> List[Dict[str, str]]:
     return [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in shown.split("\n\n")]
 
 
-def starts_at_boot(state: Dict[str, str], *seen: str) -> bool:
-    """Return whether a unit is enabled, or is started by one that starts at boot."""
+def starts_at_boot(state: Dict[str, str], *visited: str) -> bool:
+    """Return whether a unit is enabled, or is pulled in by another unit that starts at boot."""
     if state.get("UnitFileState") not in ("disabled", "static") or state["Id"] == "multi-user.target":
         return True
-    others = {name for key in STARTED_BY for name in state.get(key, "").split()}.difference(seen)
-    return bool(others) and any(starts_at_boot(each, state["Id"], *seen) for each in unit_states(others))
+    others = {name for key in STARTED_BY for name in state.get(key, "").split()}.difference(visited)
+    return bool(others) and any(starts_at_boot(each, state["Id"], *visited) for each in unit_states(others))
 
 
 def current(*, ask: bool) -> Json:

@@ -1,4 +1,4 @@
-"""What all scripts share: files, the output of programs, processes, sockets and TLS."""
+"""Helpers for all host scripts: read files, run programs, list processes and sockets, and set up TLS."""
 
 import contextlib
 import glob
@@ -18,14 +18,14 @@ Json = Dict[str, Any]
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 COMPONENTS = (*CONTROL_PLANE, "kubelet", "kube-proxy")
-PROGRAMS_IN = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 RECORDS = "/var/lib/scaler"
-# Directories that are not searched: data of pods, and what kubectl and pip keep.
-SKIPPED = ("pods", "plugins", "cache", "http-cache", "volumes")
+# Directories that are not searched: the data of pods, and the caches of kubectl and pip.
+SKIPPED_DIRECTORIES = ("pods", "plugins", "cache", "http-cache", "volumes")
 CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 SERVER = re.compile(r"\bserver:\s*[\"']?(https?://[^\s\"',}]+)")
-# The size of the largest configuration file.
-LARGEST = 1 << 20
+# A file with more bytes is not read as a configuration file.
+MAX_CONFIG_BYTES = 1 << 20
 ESTABLISHED, LISTEN = "01", "0A"
 
 
@@ -47,9 +47,9 @@ def read_text(path: str) -> str:
 
 
 def small_file(path: str) -> bytes:
-    """Return a file that may be a configuration; empty if it is too large for one."""
+    """Return the content of a file; empty if it is unreadable, or too large to be a configuration file."""
     with contextlib.suppress(OSError, ValueError):
-        if os.path.getsize(path) <= LARGEST:
+        if os.path.getsize(path) <= MAX_CONFIG_BYTES:
             return read_bytes(path)
     return b""
 
@@ -60,14 +60,14 @@ def small_text(path: str) -> str:
 
 def digest(path: str) -> str:
     """Return the SHA-256 of a file; empty if it cannot be read."""
-    found = hashlib.sha256()
+    sha256 = hashlib.sha256()
     try:
         with open(path, "rb") as file:
-            for block in iter(lambda: file.read(LARGEST), b""):
-                found.update(block)
+            for block in iter(lambda: file.read(MAX_CONFIG_BYTES), b""):
+                sha256.update(block)
     except OSError:
         return ""
-    return found.hexdigest()
+    return sha256.hexdigest()
 
 
 def link(path: str) -> str:
@@ -78,21 +78,22 @@ def link(path: str) -> str:
 
 
 def claims() -> Dict[str, Dict[str, str]]:
-    """Return whose files scaler has placed here, by bundle."""
-    found = {}
+    """Return the claim in each of scaler's receipts, by bundle name; a claim names the cluster that owns the files."""
+    by_bundle = {}
     for path in glob.glob(RECORDS + "/*.json"):
         with contextlib.suppress(ValueError, AttributeError):
             claim = json.loads(read_text(path)).get("claim") or {}
-            found[os.path.basename(path)[: -len(".json")]] = {key: str(value) for key, value in claim.items()}
-    return found
+            by_bundle[os.path.basename(path)[: -len(".json")]] = {key: str(value) for key, value in claim.items()}
+    return by_bundle
 
 
 def output(*argv: str, seconds: float = 10, required: bool = False, with_errors: bool = False) -> str:
-    """Return what a program prints; empty if it is missing or, unless its answer is ``required``, too slow.
+    """Run a program and return its standard output; empty if the program is missing or times out.
 
-    ``with_errors`` adds its standard error, and returns nothing if it fails.
+    With ``required``, a timeout raises SubprocessError. With ``with_errors``, the result includes standard error, and
+    is empty if the program fails.
     """
-    env = {"PATH": os.environ.get("PATH", os.defpath) + ":" + PROGRAMS_IN, "LC_ALL": "C"}
+    env = {"PATH": os.environ.get("PATH", os.defpath) + ":" + SYSTEM_PATH, "LC_ALL": "C"}
     err = subprocess.STDOUT if with_errors else subprocess.DEVNULL
     try:
         done = subprocess.run(
@@ -108,12 +109,12 @@ def output(*argv: str, seconds: float = 10, required: bool = False, with_errors:
 
 
 def flag(argv: Sequence[str], name: str) -> str:
-    """Return the value of a flag, in either spelling; as for the program, the last one counts."""
+    """Return the value of ``--name=value`` or ``--name value``; if the flag is repeated, the last value."""
     return last(re.findall("\0--%s[=\0]([^\0]*)" % name, "\0".join(argv)))
 
 
 class Process:
-    """A process. Its ``name`` is that in its command line, also in a title like "nginx: worker process"."""
+    """A process in /proc. ``name`` is the program in its command line: "nginx" for "nginx: worker process"."""
 
     def __init__(self, pid: str) -> None:
         self.pid, self.path = pid, "/proc/" + pid
@@ -124,7 +125,7 @@ class Process:
         return read_text(self.path + "/" + name)
 
     def program(self) -> str:
-        """Return the path that its binary had when it started."""
+        """Return the path of the process's binary, even if that file has since been deleted or replaced."""
         return re.sub(r" \(deleted\)$", "", link(self.path + "/exe"))
 
     def unit(self) -> str:
@@ -143,7 +144,7 @@ class Process:
         return self.namespace("pid") not in ("", link("/proc/self/ns/pid")) or self.in_pod()
 
     def on_host(self) -> bool:
-        """Return whether it still runs, and in no container."""
+        """Return whether the process still runs, and is in no container."""
         return bool(self.namespace("pid")) and not self.in_container()
 
     def open_files(self) -> List[str]:
@@ -151,18 +152,21 @@ class Process:
 
 
 def processes(names: Optional[Collection[str]] = None) -> List[Process]:
-    """Return the processes with these names, or all, by their IDs; also those in containers."""
+    """Return the processes called ``names``, or all processes, sorted by PID; containers are included."""
     pids = sorted((pid for pid in os.listdir("/proc") if pid.isdigit() and int(pid) != os.getpid()), key=int)
     return [each for each in map(Process, pids) if each.argv and (names is None or each.name in names)]
 
 
 def components(among: Iterable[Process]) -> Dict[str, Process]:
-    """Return the processes of the host itself by name; of several, that of the unit with this name, or of any unit."""
+    """Return one process for each name, leaving out containers.
+
+    If several processes have the same name, prefer the process of NAME.service, then a process of any unit.
+    """
     own = [each for each in among if each.on_host()]
-    found: Dict[str, Process] = {}
+    preferred: Dict[str, Process] = {}
     for each in sorted(own, key=lambda each: (each.unit() != each.name + ".service", not each.unit())):
-        found.setdefault(each.name, each)
-    return {each.name: found[each.name] for each in own}
+        preferred.setdefault(each.name, each)
+    return {each.name: preferred[each.name] for each in own}
 
 
 def pods(among: Iterable[Process]) -> Dict[str, List[str]]:
@@ -172,7 +176,7 @@ def pods(among: Iterable[Process]) -> Dict[str, List[str]]:
 
 
 class Socket(NamedTuple):
-    """A TCP socket; ``name`` is that among the open files of a process."""
+    """A TCP socket; ``name`` is its link target in /proc/PID/fd, like ``socket:[1234]``."""
 
     address: str
     port: int
@@ -182,15 +186,15 @@ class Socket(NamedTuple):
 
 
 def endpoint(text: str) -> Tuple[str, int]:
-    """Return address and port; the kernel prints an address as 32-bit numbers of this machine's byte order."""
+    """Parse ADDRESS:PORT of /proc/net/tcp, where an address is 32-bit hex numbers in the host's byte order."""
     address, _, port = text.partition(":")
     words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
-    found = ipaddress.ip_address(struct.pack("=%dI" % len(words), *words))
-    return str(getattr(found, "ipv4_mapped", None) or found), int(port, 16)
+    ip = ipaddress.ip_address(struct.pack("=%dI" % len(words), *words))
+    return str(getattr(ip, "ipv4_mapped", None) or ip), int(port, 16)
 
 
 def sockets(state: str, pid: str = "self") -> Iterator[Socket]:
-    """Yield the TCP sockets with ``state`` in the network of a process."""
+    """Yield the TCP sockets with ``state`` in the network namespace of a process."""
     for table in ("tcp", "tcp6"):
         for words in map(str.split, read_text("/proc/%s/net/%s" % (pid, table)).splitlines()[1:]):
             if words[3] == state:
@@ -200,11 +204,11 @@ def sockets(state: str, pid: str = "self") -> Iterator[Socket]:
 def listeners() -> Dict[Socket, List[Process]]:
     """Return the sockets that listen, each with the processes that have it open."""
     by_name = {each.name: each for each in sockets(LISTEN)}
-    found: Dict[Socket, List[Process]] = {each: [] for each in by_name.values()}
+    owners: Dict[Socket, List[Process]] = {each: [] for each in by_name.values()}
     for process in processes():
         for name in by_name.keys() & process.open_files():
-            found[by_name[name]].append(process)
-    return found
+            owners[by_name[name]].append(process)
+    return owners
 
 
 def ports() -> Dict[int, str]:
@@ -214,10 +218,10 @@ def ports() -> Dict[int, str]:
     return {port: known.get(port, "") for port in sorted({each.port for each in found})}
 
 
-def trusting(
+def tls_context(
     ca: Optional[str] = None, ca_file: Optional[str] = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH
 ) -> ssl.SSLContext:
-    """Return a context that trusts the given CAs, or else those of the system, by the rules of Kubernetes."""
+    """Return a TLS context that trusts the given CAs, or else the system's, and is as lenient as Kubernetes."""
     context = ssl.create_default_context(purpose, cadata=ca, cafile=ca_file)
     # From Python 3.13 on, a CA without key usage would be refused. openssl creates such CAs.
     context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)

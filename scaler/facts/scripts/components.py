@@ -24,7 +24,7 @@ from scaler.facts.scripts.common import (
     small_text,
 )
 
-# Where systemd looks for units, what counts most first.
+# The directories in which systemd searches for units, highest precedence first.
 PLACES = (
     "/etc/systemd/system.control",
     "/run/systemd/system.control",
@@ -47,7 +47,7 @@ CERT_DIR = re.compile(r"--cert-dir[= ]\s*[\"']?(/[^\s\"'\\]+)")
 VERSION = re.compile(r"\bv?(\d+\.\d+\.\d+[^\s,]*)")
 SERVING = re.compile(r"(?:tlsCertFile\"?:|--tls-cert-file[= ])\s*[\"']?(/[^\s\"'\\]+)")
 CLIENT = re.compile(r"client-certificate(-data)?:\s*[\"']?((?(1)(?:[A-Za-z0-9+/=]{4})+|[^\s\"',}]+))")
-RENEWS = re.compile(r"rotateCertificates\"?: *true|--rotate-certificates(?!=false)")
+ROTATION_ENABLED = re.compile(r"rotateCertificates\"?: *true|--rotate-certificates(?!=false)")
 
 
 def unit_files(name: str) -> List[Dict[str, str]]:
@@ -57,17 +57,17 @@ def unit_files(name: str) -> List[Dict[str, str]]:
         return []
     stem = name.rpartition(".")[0].split("-")
     levels = ["service.d"] + ["-".join(stem[:n]) + "-.service.d" for n in range(1, len(stem))] + [name + ".d"]
-    found = {}
+    by_name = {}
     for level in levels:
         for place in reversed(PLACES):
             for path in glob.glob(os.path.join(place, level, "*.conf")):
-                found[os.path.basename(path)] = path
-    drop_ins = [found[key] for key in sorted(found) if os.path.realpath(found[key]) != "/dev/null"]
+                by_name[os.path.basename(path)] = path
+    drop_ins = [by_name[key] for key in sorted(by_name) if os.path.realpath(by_name[key]) != "/dev/null"]
     return [{"path": path, "text": small_text(path)} for path in [fragment, *drop_ins]]
 
 
 def unit_that_starts(component: str) -> str:
-    """Return the unit that starts a component under a name of its own, if one does."""
+    """Return the unit whose ExecStart runs ``component``, whatever the unit's name; empty if there is none."""
     shell = r"(?:\S*sh -c [\"']?(?:exec )?)?"
     command = re.compile(r"^ExecStart=[-@:+!]*%s(?:/\S*/)?%s(?:[\s\"']|$)" % (shell, component), re.MULTILINE)
     paths = [path for place in PLACES for path in sorted(glob.glob(os.path.join(place, "*.service")))]
@@ -75,9 +75,9 @@ def unit_that_starts(component: str) -> str:
 
 
 def api_server(text: str) -> Optional[Json]:
-    """Return the kubeconfig that a component's flags or configuration name, and where it has which server.
+    """Find the kubeconfig in a component's flags or configuration; return its path, server URL and the URL's line.
 
-    Nothing else of that file goes out: it may have a key.
+    Nothing else from the kubeconfig leaves the host, because it may contain a key.
     """
     for path in KUBECONFIG.findall(text):
         config = small_text(path)
@@ -88,9 +88,9 @@ def api_server(text: str) -> Optional[Json]:
 
 
 def certificates(text: str) -> Dict[str, str]:
-    """Return the certificates that a kubelet or kube-proxy has and nothing renews, by path. No key goes out."""
+    """Return the certificates of a kubelet or kube-proxy that are not rotated automatically, by path; never keys."""
     found = {path: small_text(path) for path in SERVING.findall(text)}
-    for path in [] if RENEWS.search(text) else KUBECONFIG.findall(text):
+    for path in [] if ROTATION_ENABLED.search(text) else KUBECONFIG.findall(text):
         for embedded, value in CLIENT.findall(small_text(path)):
             found[path] = base64.b64decode(value).decode("latin-1") if embedded else small_text(value)
     return {path: pem for path, content in found.items() for pem in CERTIFICATE.findall(content)[:1]}
@@ -100,7 +100,7 @@ def version(path: str) -> str:
     return "".join(VERSION.findall(output(path, "--version"))[:1])
 
 
-def is_same(path: str, other: str) -> bool:
+def is_same_file(path: str, other: str) -> bool:
     try:
         return os.path.samefile(path, other)
     except OSError:
@@ -108,7 +108,7 @@ def is_same(path: str, other: str) -> bool:
 
 
 def describe(component: str, files: List[Dict[str, str]], running: Optional[Process]) -> Json:
-    """Return all that says how a component is set up, by its unit where it has one, else by its process."""
+    """Return a component's files, command line and versions, from its unit's ``files`` and its running process."""
     texts = "\n".join(file["text"] for file in files)
     environment = {path: small_text(path) for path in ENVIRONMENT.findall(texts)}
     argv, process = (running.argv, running.path + "/exe") if running else ([], "")
@@ -118,30 +118,34 @@ def describe(component: str, files: List[Dict[str, str]], running: Optional[Proc
         paths.add("/etc/containerd/config.toml")
     binaries = re.findall(r"(/[\w./-]*/%s)(?=[\s\"']|$)" % component, texts, re.MULTILINE)
     binary = last([path for path in binaries if not os.path.isdir(path)])
-    found = version(binary or process)
+    installed = version(binary or process)
     configs = {path: small_text(path) for path in sorted(paths) if os.path.isfile(path)}
-    of_node = "\n".join([*configs.values(), text]) if component in ("kubelet", "kube-proxy") else ""
+    node_settings = "\n".join([*configs.values(), text]) if component in ("kubelet", "kube-proxy") else ""
     return {
         "component": component,
         "files": files,
         "environment": environment,
         "configs": configs,
-        "api": api_server(of_node),
-        "certificates": certificates(of_node),
+        "api": api_server(node_settings),
+        "certificates": certificates(node_settings),
         "argv": argv,
-        "version": found,
-        "running": "" if not process else found if not binary or is_same(binary, process) else version(process),
+        "version": installed,
+        "running": ""
+        if not process
+        else installed
+        if not binary or is_same_file(binary, process)
+        else version(process),
     }
 
 
 def serving(kubelet: Json) -> Json:
-    """Return whether the kubelet has a certificate that it requested to serve with, and the day since it is expired."""
+    """Return whether the kubelet has obtained a serving certificate by CSR, and its expiry date if it has expired."""
     texts = [file["text"] for file in kubelet["files"]] + list(kubelet["environment"].values())
     places = CERT_DIR.findall("\n".join([*texts, " ".join(kubelet["argv"])]))
     path = os.path.join(last(places) or "/var/lib/kubelet/pki", "kubelet-server-current.pem")
     found: Json = {"serving": os.path.exists(path)}
     try:
-        # The only reader of certificates in the standard library.
+        # This private function is the only way to parse a certificate file with the standard library.
         ends = ssl.cert_time_to_seconds(ssl._ssl._test_decode_cert(path)["notAfter"])  # type: ignore[attr-defined]
     except (AttributeError, KeyError, OSError, ValueError):
         return found

@@ -6,9 +6,9 @@ import os
 import re
 from typing import Iterator, List
 
-from scaler.facts.scripts.certificates import named_by_network
+from scaler.facts.scripts.certificates import cni_files
 from scaler.facts.scripts.common import (
-    SKIPPED,
+    SKIPPED_DIRECTORIES,
     Json,
     small_file,
 )
@@ -20,18 +20,18 @@ SECRET = re.compile(r"((?:key-data|token|secret|password|value)[\"']?\s*:\s*)(\"
 
 
 def paths(files: List[str], places: List[str]) -> Iterator[str]:
-    """Yield every requested file, and those below the places."""
+    """Yield ``files``, then all files below the directories that match the glob patterns ``places``."""
     yield from files
     for top in [found for pattern in places for found in sorted(glob.glob(pattern))]:
         for place, directories, names in os.walk(top):
-            directories[:] = [name for name in directories if name not in SKIPPED]
+            directories[:] = [name for name in directories if name not in SKIPPED_DIRECTORIES]
             for name in names:
                 yield os.path.join(place, name)
 
 
 def read(files: List[str], places: List[str]) -> Json:
-    """Read ``files``, and search ``places``, which are directories or patterns of them."""
-    found, of_network = {}, named_by_network([place for place in places if place.endswith("/cni/net.d")])
+    """Return the kubeconfigs and PEM files among ``files`` and below ``places``, with their secrets masked."""
+    found, of_network = {}, cni_files([place for place in places if place.endswith("/cni/net.d")])
     for path in paths(files + of_network, places):
         with contextlib.suppress(UnicodeDecodeError):
             text = small_file(path).decode()

@@ -14,7 +14,7 @@ from typing import Any, Dict, List, Tuple
 
 from scaler.facts.scripts.boot import read as read_boot
 from scaler.facts.scripts.common import (
-    PROGRAMS_IN,
+    SYSTEM_PATH,
     Json,
     claims,
     digest,
@@ -30,7 +30,7 @@ from scaler.facts.scripts.timeouts import limit_text, scaled
 from scaler.facts.scripts.tls import connect
 
 NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
-# useradd copies these to the home of the user etcd, which is its data directory.
+# useradd copies these files to the home of the user etcd, which is etcd's data directory.
 NO_DATA |= {".bashrc", ".bash_logout", ".bash_profile", ".profile"}
 
 
@@ -50,12 +50,12 @@ def sysctl(name: str) -> str:
 
 def space(path: str) -> Json:
     """Return free space and writability of the nearest existing directory at or above path."""
-    where, dangling = path, ""
-    while not os.path.isdir(where):
-        if os.path.islink(where) and not os.path.exists(where):
-            dangling = "%s -> %s" % (where, os.readlink(where))
-        where = os.path.dirname(where)
-    disk = os.statvfs(where)
+    directory, dangling = path, ""
+    while not os.path.isdir(directory):
+        if os.path.islink(directory) and not os.path.exists(directory):
+            dangling = "%s -> %s" % (directory, os.readlink(directory))
+        directory = os.path.dirname(directory)
+    disk = os.statvfs(directory)
     return {
         "path": path,
         "dangling": dangling,
@@ -63,23 +63,26 @@ def space(path: str) -> Json:
         "inodes": disk.f_files,
         "free_inodes": disk.f_favail,
         "noexec": bool(disk.f_flag & os.ST_NOEXEC),
-        "mount_point": output("findmnt", "--first-only", "-no", "TARGET", "--target", where).strip(),
-        "volatile": output("stat", "--file-system", "--format=%T", where).strip() in ("tmpfs", "ramfs"),
-        "closed": closed_directory(path),
+        "mount_point": output("findmnt", "--first-only", "-no", "TARGET", "--target", directory).strip(),
+        "volatile": output("stat", "--file-system", "--format=%T", directory).strip() in ("tmpfs", "ramfs"),
+        "closed": inaccessible_directory(path),
         "free": disk.f_bavail * disk.f_frsize,
-        "writable": not disk.f_flag & os.ST_RDONLY and os.access(where, os.W_OK),
+        "writable": not disk.f_flag & os.ST_RDONLY and os.access(directory, os.W_OK),
     }
 
 
-def closed_directory(path: str) -> str:
-    """Return the directory on the way to path that the user etcd cannot enter; it will own its data directory."""
-    where = os.path.realpath(path)
-    where = os.path.dirname(where) if path == "/var/lib/etcd" else where
-    while where != "/":
-        if os.path.isdir(where) and not os.stat(where).st_mode & stat.S_IXOTH:
-            if not output("runuser", "-u", "etcd", "--", "ls", "-d", where + "/."):
-                return where
-        where = os.path.dirname(where)
+def inaccessible_directory(path: str) -> str:
+    """Return a directory at or above ``path`` that the user etcd cannot enter; empty if there is none.
+
+    /var/lib/etcd itself is skipped, because that user will own it.
+    """
+    directory = os.path.realpath(path)
+    directory = os.path.dirname(directory) if path == "/var/lib/etcd" else directory
+    while directory != "/":
+        if os.path.isdir(directory) and not os.stat(directory).st_mode & stat.S_IXOTH:
+            if not output("runuser", "-u", "etcd", "--", "ls", "-d", directory + "/."):
+                return directory
+        directory = os.path.dirname(directory)
     return ""
 
 
@@ -106,25 +109,25 @@ def cgroups() -> Tuple[int, List[str]]:
 
 
 def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
-    """Return whether the kernel has each module, by its symbol in the configuration: there, absent, or unknown.
+    """Return "there", "absent" or "unknown" for each kernel module; ``symbols`` has their CONFIG_ names.
 
-    Inside the kernel it shows in the configuration only; as a module it is loaded, or a file below /lib/modules.
+    A module is there if it is built into the kernel, is loaded, or can be loaded from /lib/modules.
     """
     release = platform.release()
     settings = text("/boot/config-" + release)
     with contextlib.suppress(OSError, EOFError), gzip.open("/proc/config.gz", "rt") as file:
         settings = file.read()
-    inside = set(re.findall(r"^CONFIG_(\w+)=y$", settings, re.MULTILINE))
+    built_in = set(re.findall(r"^CONFIG_(\w+)=y$", settings, re.MULTILINE))
     listed = "/lib/modules/%s/modules." % release
     loadable = "" if text("/proc/sys/kernel/modules_disabled") == "1" else text(listed + "dep")
     files = text(listed + "builtin") + "\n" + loadable
     names = {os.path.basename(line.split(":")[0]).split(".")[0].replace("-", "_") for line in files.splitlines()}
-    found = {}
+    states = {}
     for name, symbol in symbols.items():
-        there = symbol in inside or name in names or os.path.isdir("/sys/module/" + name)
+        there = symbol in built_in or name in names or os.path.isdir("/sys/module/" + name)
         known = bool(settings) or os.path.exists(listed + "dep")
-        found[name] = "there" if there else "absent" if known else "unknown"
-    return found
+        states[name] = "there" if there else "absent" if known else "unknown"
+    return states
 
 
 def links() -> List[Json]:
@@ -140,7 +143,7 @@ def links() -> List[Json]:
 
 
 def has_data(path: str) -> bool:
-    """Return whether path is a file or has one below it; what file systems and packages create does not count."""
+    """Return whether ``path`` is a file or contains data; placeholders of file systems and packages do not count."""
     for _, directories, files in os.walk(path):
         directories[:] = [name for name in directories if name not in NO_DATA]
         if set(files) - NO_DATA or "member" in directories:
@@ -149,7 +152,7 @@ def has_data(path: str) -> bool:
 
 
 def docker() -> Json:
-    """Read Docker without a request to its socket, which could start it."""
+    """Read Docker's version, cgroup driver and number of containers; a request to its socket could start Docker."""
     shims = [each for each in processes() if each.name.startswith("containerd-shim") and "moby" in each.argv]
     return {
         "version": "".join(re.findall(r"Docker version ([^\s,]+)", output("dockerd", "--version"))),
@@ -159,12 +162,12 @@ def docker() -> Json:
 
 
 def read(**request: Any) -> Json:
-    """Read what ``preflight.probe.request`` asks for."""
+    """Return the host's facts for a ``request`` that ``preflight.probe.request`` has built."""
     version, controllers = cgroups()
     own = [
         n for n in os.listdir("/sys/class/net") if n != "lo" and not n.startswith(("cni", "veth", "kube-", "docker"))
     ]
-    containerd, receipts = shutil.which("containerd", path=PROGRAMS_IN), claims()
+    containerd, receipts = shutil.which("containerd", path=SYSTEM_PATH), claims()
     return {
         "hostname": socket.gethostname(),
         "machine_id": text("/etc/machine-id"),
@@ -197,7 +200,7 @@ def read(**request: Any) -> Json:
         "files": [path for path in request["files"] if os.path.exists(path)],
         "nft": re.sub(r"^nftables v| .*", "", output("nft", "--version")),
         "modules": kernel_modules(request["modules"]),
-        "programs": [name for name in request["programs"] if shutil.which(name, path=PROGRAMS_IN)],
+        "programs": [name for name in request["programs"] if shutil.which(name, path=SYSTEM_PATH)],
         "links": links(),
         "active": [name for name in request["units"] if output("systemctl", "is-active", name) == "active\n"],
         "time": time.time(),

@@ -26,13 +26,13 @@ _EXPORT = """
 own=$("$1" images export --help | grep -ow -m 1 -e --local)
 { "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
 """
-# The imageID of a pulled image has its repository.
+# Matches the imageID of an imported image. The imageID of a pulled image starts with its repository.
 _NOT_PULLED = re.compile(r"(docker://)?sha256:|(.*/)?import-[\d-]+@")
 _SAVE = '{ "$1" save -- "$2" && echo exported >&2; } | base64'
 
 
 def image_client(model: WorkerModel, kubelet_version: str) -> str:
-    """Return the client of the runtime that has the kubelet's images; empty if the nodes have none."""
+    """Return the path of docker or ctr, whichever manages the kubelet's images; empty if the model has neither."""
     docker = docker_of(model, kubelet_version)
     return docker.client if docker else model.path_of("ctr")
 
@@ -81,11 +81,13 @@ def imported_images(kube: Kube, node: str) -> dict[str, str]:
 
 
 def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
-    """Export ``image`` with the ``client`` ctr or docker; return the archive's SHA-256, empty if it is not there."""
+    """Export ``image`` to the cache with ctr or docker; return the archive's SHA-256, or "" if the export fails."""
     if client.endswith("docker") and "@" in image:
         # docker load does not restore the digest by which a pod would name the image.
         return ""
-    result = ssh.run(host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _full(image)])
+    result = ssh.run(
+        host, ["sh", "-c", _SAVE if client.endswith("docker") else _EXPORT, "sh", client, _qualified_name(image)]
+    )
     if "exported" not in result.err.splitlines():
         return ""
     archive = base64.b64decode(result.out)
@@ -94,7 +96,7 @@ def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:
     return digest
 
 
-def _full(image: str) -> str:
+def _qualified_name(image: str) -> str:
     """Return the name with registry and tag, which ctr needs."""
     registry, name, tag, pinned = split_image(image)
     return f"{registry}/{name}@{pinned}" if pinned else f"{registry}/{name}:{tag or 'latest'}"

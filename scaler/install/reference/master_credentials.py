@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.install.reference.master import Part
     from scaler.model.inventory import Host
 
-# The flags that name CAs, and the name of each in pki_dir. A CA with several uses has the first name.
+# The flags that refer to CA files, with each CA's name in pki_dir. A CA that several flags use gets the first name.
 _CAS = {
     "client-ca-file": "ca",
     "etcd-cafile": "etcd-ca",
@@ -30,7 +30,7 @@ _SERVICE_ACCOUNTS = ("service-account-key-file", "service-account-signing-key-fi
 
 
 class Ca(NamedTuple):
-    """A CA: its name in pki_dir, where a host has its certificate, and that in PEM."""
+    """A CA: its name in pki_dir, the host and path at which it was found, and its certificate as PEM."""
 
     name: str
     host: Host
@@ -39,22 +39,26 @@ class Ca(NamedTuple):
 
 
 def issuers(parts: Sequence[Part]) -> dict[str, Ca]:
-    """Return the CA of each certificate, by its path. One of an unknown CA, like a webhook's client, has none."""
-    named = [(name, part, part.setting(flag)) for flag, name in _CAS.items() for part in parts]
-    found: dict[str, Ca] = {}
+    """Return the CA of each certificate, by the certificate's path.
+
+    A certificate from an unknown CA, such as the client certificate for a webhook, is left out.
+    """
+    ca_files = [(name, part, part.setting(flag)) for flag, name in _CAS.items() for part in parts]
+    cas: dict[str, Ca] = {}
     for path, certificate in (each for part in parts for each in part.certificates.items()):
-        for name, part, file in named:
-            if ca := alike.issued_by(certificate, part.found.text(file)):
-                found.setdefault(path, Ca(name, part.host, file, ca))
-    return found
+        for name, part, file in ca_files:
+            if ca := alike.issued_by(certificate, part.setup.text(file)):
+                cas.setdefault(path, Ca(name, part.host, file, ca))
+    return cas
 
 
 def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime) -> dict[str, Pair]:
-    """Return the CA of each certificate with its key: one of ``keys``, or one that the reference uses itself.
+    """Return the certificate and key of each certificate's CA, by the path of the issued certificate.
 
-    Raises InputError with all files that the operator has to provide.
+    A CA's key is searched among ``keys`` and in the reference's files. Raises InputError with all key files that the
+    operator has to provide.
     """
-    texts, cas = [*keys, *(part.found.text(path) for part in parts for path in part.found.files)], issuers(parts)
+    texts, cas = [*keys, *(part.setup.text(path) for part in parts for path in part.setup.files)], issuers(parts)
     pairs = {
         path: Pair(ca.certificate.encode(), alike.key_of(ca.certificate, texts).encode()) for path, ca in cas.items()
     }
@@ -65,13 +69,16 @@ def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now:
 
 
 def must_have_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Sequence[str]) -> None:
-    """Raise the error of ``find_ca_keys`` for ``parts`` without their secrets; the signer's key is on the master."""
+    """Raise InputError if ``keys`` lack the key of a CA; for ``parts`` that were read without their secrets.
+
+    The controller manager's signing CA is exempt, because its key is on the master.
+    """
     manager = "kube-controller-manager"
     signers = [
         certificate
         for part in parts
-        if manager in part.found.commands
-        for certificate in bundles.certificates(part.found.text(part.setting("cluster-signing-cert-file", manager)))
+        if manager in part.setup.commands
+        for certificate in bundles.certificates(part.setup.text(part.setting("cluster-signing-cert-file", manager)))
     ]
     others = (ca for ca in issuers(parts).values() if set(signers).isdisjoint(bundles.certificates(ca.certificate)))
     _refuse_missing((ca for ca in others if not alike.key_of(ca.certificate, keys)), pki_dir)
@@ -82,8 +89,8 @@ def _refuse_missing(cas: Iterable[Ca], pki_dir: Path) -> None:
     if missing:
         raise InputError(
             "\n".join(sorted(missing)),
-            hint="fetch what is on the hosts: scaler adopt --refresh --with-keys; copy others from the machine that "
-            "created the cluster, with mode 0600; nothing was changed",
+            hint="fetch the keys that are on the hosts: scaler adopt --refresh --with-keys; copy the other keys from "
+            "the machine that created the cluster, with mode 0600; nothing was changed",
         )
 
 
@@ -96,20 +103,25 @@ def issue(
     *,
     names: Mapping[str, Sequence[str]] | None = None,
 ) -> dict[str, bytes]:
-    """Return the certificates, keys and kubeconfigs of ``host``, by path; with more ``names``, by their flag."""
-    more = [(part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each]
+    """Issue the certificates, keys and kubeconfigs of ``host``, and return them by path.
+
+    ``names`` are extra SANs, by the flag of their serving certificate.
+    """
+    extra_sans = [
+        (part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each
+    ]
     # A key that also signs the tokens of service accounts must be the same on all masters.
     shared = {part.setting(flag) for part in parts for flag in _SERVICE_ACCOUNTS}
     files: dict[str, bytes] = {}
     for part in parts:
-        renamed, text = partial(part.renamed, host=host), part.found.text
+        renamed, text = partial(part.replace_identity, host=host), part.setup.text
         for leaf in (each for each in sorted(part.leaves) if each.certificate in cas):
             key = files.get(leaf.key, b"").decode() if shared.isdisjoint(leaf) else text(leaf.key)
-            added = [name for path, name in more if path == leaf.certificate]
+            added = [name for path, name in extra_sans if path == leaf.certificate]
             pair = alike.issue(text(leaf.certificate), cas[leaf.certificate], renamed, now, key, more=added)
             both = leaf.certificate == leaf.key
             files |= {leaf.key: b"".join(pair)} if both else dict(zip(leaf, pair, strict=True))
-        for path, config in part.found.kubeconfigs.items():
+        for path, config in part.setup.kubeconfigs.items():
             if path in cas:
                 user = kubeconfig.embedded_user(*alike.issue(config.certificate, cas[path], renamed, now))
                 files[path] = kubeconfig.render(renamed(config.server), ca_data, user)

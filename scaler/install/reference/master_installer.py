@@ -1,6 +1,6 @@
-"""Build the masters and etcd members of an adopted cluster after a running one, the reference."""
+"""Build the masters and etcd members of an adopted cluster as copies of a running host, the reference."""
 
-# ruff: noqa: ARG002 - each implementation needs other arguments of the interface
+# ruff: noqa: ARG002 - each implementation uses only some arguments of the interface
 from __future__ import annotations
 
 from functools import reduce
@@ -55,7 +55,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.preflight.parity.setups import Setup
 
-# etcd reads these only at its first start, and scaler itself changes the last one ahead of a restart.
+# Flags that may differ between a process and its files. etcd reads --initial-cluster* only at its first start, and
+# scaler itself writes --etcd-servers ahead of a restart.
 _MAY_DIFFER = {"initial-cluster", "initial-cluster-state", "etcd-servers"}
 _IN_PLACE = {"haproxy": "existing", "nginx": "existing", "local": "existing-local"}
 
@@ -81,7 +82,7 @@ class ReferenceMasters(MasterInstaller):
         """Check nothing yet: only the reference shows which keys are needed."""
 
     def store_binaries(self, settings: Settings, hosts: Sequence[Host], group: Group) -> Sequence[Binary]:
-        """Return none: the programs are copied from the reference."""
+        """Return no binaries: the programs are copied from the reference."""
         return ()
 
     def ca_file(self, settings: Settings) -> bytes:
@@ -89,7 +90,7 @@ class ReferenceMasters(MasterInstaller):
         return kubeconfig.read(settings.admin_kubeconfig).ca
 
     def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
-        """Require load balancers that are edited in place, and API servers that restart as they run."""
+        """Require load balancers that are edited in place, and components whose running flags match their files."""
         if in_place := _IN_PLACE.get(settings.loadbalancer):
             raise PreflightError(
                 f"loadbalancer: {settings.loadbalancer} would replace the whole configuration of existing load "
@@ -99,7 +100,7 @@ class ReferenceMasters(MasterInstaller):
             )
 
         def check(host: Host) -> None:
-            _must_run_as_written(ssh, host)
+            _must_match_unit_files(ssh, host)
             etcd_servers.find_changes(ssh, host, ["https://"])
 
         for error in filter(None, on_each(masters, check).values()):
@@ -113,7 +114,7 @@ class ReferenceMasters(MasterInstaller):
         progress(f"reading the files of {source.name}")
         reference = self._prepared = _read_reference(session, source, addition)
         parts = reference.parts
-        programs = {path: Program(sha256=digest) for part in parts for path, digest in part.found.programs.items()}
+        programs = {path: Program(sha256=digest) for part in parts for path, digest in part.setup.programs.items()}
         if refused := binaries.refused_logins(session.ssh, hosts, programs):
             raise PreflightError(as_text(refused), hint="nothing was changed")
         binaries.fetch_programs(session.ssh, [source], programs, progress)
@@ -123,16 +124,16 @@ class ReferenceMasters(MasterInstaller):
         result = MasterBuild()
         if addition.group == "masters":
             result = _prepare_node(session, state, hosts, reference.part(etcd=False), progress)
-        files = [path for part in parts for path in part.found.files]
+        files = [path for part in parts for path in part.setup.files]
         issued = tuple(reference.credentials[hosts[0].name])
         copied = tuple(sorted({*programs, *files}.difference(issued)))
-        known = [*copied, *issued, *(unit for part in parts for unit in part.found.units)]
+        known = [*copied, *issued, *(unit for part in parts for unit in part.setup.units)]
         if result.node_source:
             node, warnings = pod_files.complete(session, state, hosts, result.node_source, known)
             result = result._replace(node_source=node, warnings=(*result.warnings, *warnings))
             known += system.copied_paths(node.model, source)
         leftovers = [path for path in files if path.endswith(".service")]
-        leftovers += [path for part in parts for path in (*part.data, *part.certificates)]
+        leftovers += [path for part in parts for path in (*part.paths_to_reset, *part.certificates)]
         return result._replace(
             source=FromMaster(reference=source.name, copied=copied, issued=issued),
             leftovers=tuple(dict.fromkeys(leftovers)),
@@ -148,10 +149,10 @@ class ReferenceMasters(MasterInstaller):
         parts = self._reference.parts
         texts = {path: each for part in parts for path, each in master_bundle.with_address(part, host).items()}
         files = {path: each.encode("latin-1") for path, each in texts.items()} | self._reference.credentials[host.name]
-        programs = [path for part in parts for path in part.found.programs]
+        programs = [path for part in parts for path in part.setup.programs]
 
         def moved(settings: str) -> str:
-            return reduce(lambda each, part: part.moved(each, host), parts, settings)
+            return reduce(lambda each, part: part.replace_addresses(each, host), parts, settings)
 
         return planned.from_copy(session.ssh, host, others, parts[0].host, files=files, programs=programs, moved=moved)
 
@@ -160,15 +161,15 @@ class ReferenceMasters(MasterInstaller):
         return 0
 
     def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
-        """Name no dates: this machine does not have the host's certificates."""
+        """Warn without expiry dates: this machine does not have the host's certificates."""
         return f"{host.name} is not contacted and still holds its certificates, keys and data: erase its disk"
 
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
-        """Name the files that are copied, and those that are issued."""
+        """List the files that are copied, and the credentials that are issued."""
         if not (source := plan.from_master):
             return []
         return [
-            f"Copy from {source.reference}, with the host's own address and members: {', '.join(source.copied)}.",
+            f"Copy from {source.reference}, with the host's own address and etcd members: {', '.join(source.copied)}.",
             f"Issue from the same CAs, with the same subjects: {', '.join(source.issued)}.",
         ]
 
@@ -181,7 +182,7 @@ class ReferenceMasters(MasterInstaller):
         }
 
     def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
-        """Return none: the plan has compared the issued certificates with those of the running hosts."""
+        """Return no names: planning has already compared the issued certificates with the running hosts'."""
         return {}
 
     def etcd_tls(self, *, peer: bool) -> dict[str, str]:
@@ -189,12 +190,12 @@ class ReferenceMasters(MasterInstaller):
         return self._reference.part(etcd=peer).tls
 
     def member_name(self, host: Host) -> str:
-        """Return a name after the pattern of the reference's; the host's own if this run adds no member."""
+        """Return a name that follows the reference's member name, or the host's name if this run adds no member."""
         parts = self._prepared.parts if self._prepared else ()
         return next((part.member_name(host) for part in parts if part.is_etcd), host.name)
 
     def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
-        """Return those that the inventory has."""
+        """Return the host's address, the API endpoint's host, and the inventory's extra SANs."""
         return (host.address, cluster.settings.api_host, *cluster.settings.kube_apiserver_cert_sans)
 
     def readyz_error(self, response: https.HttpResponse) -> str:
@@ -202,36 +203,36 @@ class ReferenceMasters(MasterInstaller):
         return response.anonymous_error
 
     def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
-        """Return where it listens on the reference."""
+        """Return the address and port that ``controller`` gets from the reference's flags."""
         part = self._reference.part(etcd=False)
         address = host.address if part.setting("bind-address", controller) == part.host.address else "127.0.0.1"
         return address, int(part.setting("secure-port", controller) or CONTROLLER_PORTS[controller])
 
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
-        """Leave it running: the host's kubelet, which joins first, may use it."""
+        """Leave the API server running: the host's kubelet, which joins first, may use it."""
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
-        """Stop an API server that runs with another list; the playbook starts it."""
+        """Stop the API server if its --etcd-servers differ from ``urls``; the playbook starts it again."""
         if set(running.read_flags(ssh, host).etcd_servers) != set(urls):
             self.prepare_stop(ssh, host)
 
     def write_etcd_servers(
         self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
     ) -> None:
-        """Change the list in the files that the other installer wrote."""
+        """Change --etcd-servers in the files that the other installer wrote."""
         etcd_servers.write(ssh, host, urls)
         if restart:
-            etcd_servers.end_api_server(ssh, host, "restart")
+            etcd_servers.stop_or_restart_api_server(ssh, host, "restart")
 
     def prepare_stop(self, ssh: Ssh, host: Host) -> None:
         """Stop the API server, and kill it if only watches keep it running."""
-        etcd_servers.end_api_server(ssh, host, "stop")
+        etcd_servers.stop_or_restart_api_server(ssh, host, "stop")
 
     def master_nodes(self, kube: Kube) -> None:
-        """Return None: other installers give the Nodes of masters any role or none, or have no such Nodes."""
+        """Return None: other installers label masters in any way, or do not register them as Nodes."""
 
 
-def _must_run_as_written(ssh: Ssh, host: Host) -> None:
+def _must_match_unit_files(ssh: Ssh, host: Host) -> None:
     for unit in collect.inspect(ssh, host).units:
         if unit.component not in {master.ETCD, *master.CONTROL_PLANE} or not unit.argv:
             continue
@@ -240,7 +241,7 @@ def _must_run_as_written(ssh: Ssh, host: Host) -> None:
             for files in ((), unit.files)
         )
         now, later = ({(flag.name, flag.value) for flag in each.flags if flag.source == "flag"} for each in both)
-        # A unit without flags starts a script that has them.
+        # A unit without flags starts a wrapper script, so its flags cannot be compared.
         if later and (changed := sorted({name for name, _ in now ^ later} - _MAY_DIFFER)):
             raise PreflightError(
                 f"{unit.component} on {host.name} does not run as its files say: --{', --'.join(changed)}",
@@ -257,7 +258,7 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
     if addition.group == "masters":
         parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, addition.files))
     else:
-        _must_run_as_written(session.ssh, source)
+        _must_match_unit_files(session.ssh, source)
     parts = [master.with_ipv6(session.ssh, part, addition.hosts) for part in parts]
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:
@@ -274,19 +275,22 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
 def _prepare_node(
     session: PlanningSession, state: ClusterState, hosts: Sequence[Host], part: Part, progress: Progress
 ) -> MasterBuild:
-    """Return how ``hosts`` become nodes like the reference; if that is no node, they get only its /etc/hosts."""
+    """Return the build that makes ``hosts`` nodes like the reference master.
+
+    If the reference is not a Node, the build only gives the hosts the entries of the reference's /etc/hosts.
+    """
     cluster, settings = session.cluster, session.cluster.settings
-    of_workers = stored.read(settings.worker_model) if settings.worker_model else None
+    worker_model = stored.read(settings.worker_model) if settings.worker_model else None
     node = state.node(part.host.name)
-    former = [*part.found.node_names, *((*of_workers.nodes, *of_workers.verified) if of_workers else ())]
+    former = [*part.setup.node_names, *((*worker_model.nodes, *worker_model.verified) if worker_model else ())]
     if node is None:
-        _check_kubelet_user(session.kube, part, of_workers)
-        lines = workers.hosts_file_lines(cluster, state, hosts, part.found.host_entries, former)
+        _check_kubelet_user(session.kube, part, worker_model)
+        lines = workers.hosts_file_lines(cluster, state, hosts, part.setup.host_entries, former)
         return MasterBuild(before_start=("entries_added",), late_node=None, entries=NodeEntries(hosts=lines))
-    daemonset = of_workers.control_plane.network_daemonset if of_workers else settings.cni != "none"
+    daemonset = worker_model.control_plane.network_daemonset if worker_model else settings.cni != "none"
     flags = {k: v for each in running.read_flags(session.ssh, part.host).components.values() for k, v in each.items()}
     original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
-    common = "\n".join(of_workers.texts.values() if of_workers else ()).split("\n")
+    common = "\n".join(worker_model.texts.values() if worker_model else ()).split("\n")
     model = build([original], control_plane.from_flags([flags], network_daemonset=daemonset), node.name, common)
     _check_kubelet_user(session.kube, part, model)
     source = workers.copy_from_node(session, model, state, original, progress)
@@ -304,7 +308,7 @@ def _prepare_node(
 
 
 def _check_kubelet_user(kube: Kube, part: Part, model: WorkerModel | None) -> None:
-    user, groups = identity(part.found.text(part.setting("kubelet-client-certificate")))
+    user, groups = identity(part.setup.text(part.setting("kubelet-client-certificate")))
     # Without a configuration file a kubelet allows everything by default.
     if user and model and model.kubelet.config and not any("AlwaysAllow" in each for each in model.texts.values()):
         permissions.must_reach_kubelets(kube, user, groups)

@@ -1,4 +1,4 @@
-"""Build workers, and the nodes of masters, after the model of a running node of an adopted cluster."""
+"""Build workers, and the nodes of masters, from the model of a running node of an adopted cluster."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 
 STEPS = ("certificates_issued", "entries_added", "model_installed")
 # How many workers are tried until one answers.
-_TRIED = 3
+_MAX_SOURCE_HOSTS = 3
 _ADDRESS = re.compile(r"[\d.]+$|.*:")
 
 
@@ -72,7 +72,7 @@ class AdoptedWorkers(TemplateWorkers):
     detached_groups = ("workers", "masters")
 
     def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries:
-        """Return no other host: only a master that scaler built has entries, in its own /etc/hosts."""
+        """Return no entries on other hosts: scaler wrote entries only to the /etc/hosts of a master that it built."""
         del cluster, state, hosts
         return NodeEntries()
 
@@ -86,7 +86,7 @@ class ModelWorkers(WorkerInstaller):
         self._directory = directory
 
     def usable_model(self) -> WorkerModel:
-        """Read the model; refuse one that waits for a decision or a file of the operator."""
+        """Read the model; raises PreflightError if it has undecided differences or lacks secret files."""
         directory = self._directory
         model = stored.read(directory)
         if model.undecided:
@@ -99,7 +99,7 @@ class ModelWorkers(WorkerInstaller):
             raise PreflightError(
                 f"the worker model lacks files with a key, token or password: {', '.join(secret)} on {model.reference}",
                 hint="if new workers need them: scaler adopt --refresh --with-secrets; or provide "
-                f"{', '.join(str(stored.place_of(directory, path)) for path in secret)}; if they do not, "
+                f"{', '.join(str(stored.local_path(directory, path)) for path in secret)}; if they do not, "
                 f"list them under 'ignored' in {directory / stored.INDEX}; nothing was changed",
             )
         return model
@@ -115,7 +115,7 @@ class ModelWorkers(WorkerInstaller):
     def prepare_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], progress: Progress, *, joining: bool
     ) -> NodeBuild:
-        """Compare the model with a running worker, and copy that one's programs and images."""
+        """Compare the model with a running worker, and copy that worker's programs and images."""
         del hosts
         if not joining:
             return NodeBuild()
@@ -125,7 +125,7 @@ class ModelWorkers(WorkerInstaller):
         return NodeBuild(STEPS, copy_from_node(session, model, state, running, progress), warnings=warnings)
 
     def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
-        """Refuse a model that differs from ``running``; only warn about what earlier releases did not collect."""
+        """Refuse a model that differs from ``running``; only warn about files that earlier releases did not collect."""
         name, different = running.node.name, list(differences(model, running))
         if not different:
             return
@@ -141,13 +141,13 @@ class ModelWorkers(WorkerInstaller):
     def complete_build(
         self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
     ) -> NodeBuild:
-        """Add the pod CIDRs and entries of ``hosts``, and how they will differ from the running node."""
+        """Add the pod files, pod CIDRs, /etc/hosts entries and routes of ``hosts``, and the plan's warnings."""
         if not (hosts and (source := build.source)):
             return NodeBuild()
         cluster = session.cluster
         entries = entries_to_add(session, source.model, state, hosts)
         source, warnings = pod_files.complete(session, state, hosts, source)
-        warnings += [*build.warnings, *_unverified(source, cluster), *route_warnings(entries, state, hosts)]
+        warnings += [*build.warnings, *_model_warnings(source, cluster), *route_warnings(entries, state, hosts)]
         if node := cluster.hosts().get(source.compared):
             known = system.copied_paths(source.model, node)
             warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
@@ -159,16 +159,16 @@ class ModelWorkers(WorkerInstaller):
         return binaries.architecture_errors(ssh, hosts, model.programs, model.reference)
 
     def describe_prefetch(self, settings: Settings) -> list[str]:
-        """Name the model."""
+        """Refer to the model's index, which lists the programs."""
         del settings
-        return [f"Keep in {CACHE} the programs that {self._directory / stored.INDEX} lists, and no others."]
+        return [f"Keep only the programs listed in {self._directory / stored.INDEX} in {CACHE}."]
 
     def prefetch_playbook(self) -> tuple[str, dict[str, Any]]:
         """Return the playbook, with the model's programs."""
         return bundle.PLAYBOOK, bundle.cache_variables(stored.read(self._directory))
 
     def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
-        """Check the cache."""
+        """Return whether the host's cache has exactly the model's programs."""
         del store, settings
         return has_cached(ssh, host, {each.sha256 for each in stored.read(self._directory).programs.values()})
 
@@ -181,7 +181,7 @@ class ModelWorkers(WorkerInstaller):
         return _entries(cluster, model, state, hosts, masters)
 
     def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
-        """Return the model's units, and the files that these would read."""
+        """Return the model's units, and the paths on ``host`` that the units would read."""
         model = stored.read(self._directory)
         return model.units, [NodeValues(host.name, host.address).fill(path) for path in model.leftovers]
 
@@ -193,7 +193,7 @@ class ModelNodes(NodeInstaller):
 
     def __init__(self, plan: Plan, source: FromModel) -> None:
         model = source.model
-        self._source, self._model, self._of_master = source, model, plan.from_master is not None
+        self._source, self._model, self._from_master = source, model, plan.from_master is not None
         self.units = tuple(dict.fromkeys((*self.units, *model.units)))
         self.marks = Marks(labels=model.labels, taints=model.taints, annotations=model.annotations)
         self.uses_pod_cidr, self.pod_cidrs = model.uses("pod_cidr"), source.pod_cidrs
@@ -202,7 +202,7 @@ class ModelNodes(NodeInstaller):
         self.sends_requests = model.kubelet.requests_serving
 
     def describe_credentials(self) -> list[str]:
-        """Name the certificates, and when those expire that nothing renews."""
+        """List the certificates, with the expiry date of each certificate that is not renewed automatically."""
         others = {
             "the kubelet's serving certificate": self._model.kubelet.serving,
             "kube-proxy's certificate": self._model.kube_proxy,
@@ -232,20 +232,22 @@ class ModelNodes(NodeInstaller):
             ca = kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca_data
             for name, certificate in sign_requests(context, keys, "the nodes' certificates").items():
                 values, signer, private = keys[name]
-                for file, content in _files(model, values, signer, Pair(base64.b64decode(certificate), private), ca):
+                for file, content in _credential_files(
+                    model, values, signer, Pair(base64.b64decode(certificate), private), ca
+                ):
                     write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
         return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
 
     def describe_files(self, settings: Settings) -> list[str]:
-        """Name the model, and its programs, units and images."""
+        """Describe the model's files, programs, units and images."""
         model, compared = self._model, self._source.compared
-        origin = "the reference master's node" if self._of_master else settings.worker_model
-        same = f", as the running node {compared} has them" if compared else ""
+        origin = "the reference master's node" if self._from_master else settings.worker_model
+        same = f", which match the running node {compared}" if compared else ""
         copied = pod_files.describe({path: file for path, file in model.pod_files.items() if file.copied})
         units = ", ".join(unit.removesuffix(".service") for unit in model.units)
         return [
             f"Write the {len(model.files)} files of {origin}{same}.",
-            *([f"Among them, copy from a running node: {copied}."] if copied else []),
+            *([f"These files include copies from a running node: {copied}."] if copied else []),
             f"Install {', '.join(PurePosixPath(path).name for path in model.programs)}.",
             f"Create missing directories, and start {units}.",
             *(f"Import the image {image}." for image in self._source.images),
@@ -285,7 +287,7 @@ class ModelNodes(NodeInstaller):
         return 0.0
 
     def address_error(self, host: Host, node: Node) -> str:
-        """Refuse another address than the inventory's: without --node-ip the kubelet chooses one itself."""
+        """Return an error if the Node's address is not the inventory's; without --node-ip the kubelet chooses it."""
         if node.internal_ip in {"", host.address}:
             return ""
         return (
@@ -294,11 +296,11 @@ class ModelNodes(NodeInstaller):
         )
 
     def _values(self, context: JoinContext, host: Host) -> NodeValues:
-        second = self._addresses6.get(host.name, "")
-        if host.name in self._addresses6 and not second:
-            second = read_ipv6(context, host, self._source.compared)
+        address6 = self._addresses6.get(host.name, "")
+        if host.name in self._addresses6 and not address6:
+            address6 = read_ipv6(context, host, self._source.compared)
         cidrs = split_pair(context.pod_cidrs.get(host.name, ""))
-        return NodeValues(host.name, host.address, second, *cidrs)
+        return NodeValues(host.name, host.address, address6, *cidrs)
 
 
 def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, CertificateSubject]]:
@@ -313,7 +315,9 @@ def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, Cer
         yield API_CLIENT_SIGNER, CertificateSubject(values.fill(model.kube_proxy.user), model.kube_proxy.group)
 
 
-def _files(model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: str) -> Iterator[tuple[str, bytes]]:
+def _credential_files(
+    model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: str
+) -> Iterator[tuple[str, bytes]]:
     if signer == CLIENT_SIGNER:
         current = dict.fromkeys(("client-certificate", "client-key"), values.fill(bundle.current_certificate(model)))
         yield "ca.crt", base64.b64decode(ca)
@@ -335,7 +339,9 @@ def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | Non
         arch = nodes[model.reference].arch if model.reference in nodes else binaries.architecture(model.programs)
         alike = {name for name, node in nodes.items() if node.ready and (not arch or node.arch in {"", arch})}
         ready = [host for host in ready if host.name in alike]
-    return sorted(ready, key=lambda host: (host.name != model.reference, host.name not in model.verified))[:_TRIED]
+    return sorted(ready, key=lambda host: (host.name != model.reference, host.name not in model.verified))[
+        :_MAX_SOURCE_HOSTS
+    ]
 
 
 def copy_from_node(
@@ -354,7 +360,7 @@ def copy_from_node(
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
     return FromModel(
-        model=model.with_nodes(running.found.node_names if running else ()),
+        model=model.with_nodes(running.setup.node_names if running else ()),
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
         routes={address: cidr for address, cidr in routes.items() if cidr},
@@ -380,7 +386,7 @@ def _masters_images(
 
 
 def _without_ipv6_ranges(model: WorkerModel, state: ClusterState) -> WorkerModel:
-    """Return ``model`` with a placeholder for the IPv6 pod CIDR of its reference, which earlier releases wrote out."""
+    """Replace the reference's IPv6 pod CIDR by a placeholder; models of earlier releases have the literal value."""
     node = state.node(model.reference)
     if not (cidr := first_ipv6(node.spec.pod_cidrs[1:]) if node else ""):
         return model
@@ -401,7 +407,7 @@ def _read_running(
     if errors:
         raise PreflightError(
             "\n".join(["the worker model cannot be compared with a running node:", *errors]),
-            hint="repair the access to one of them; nothing was changed",
+            hint="fix the error on one of these nodes; nothing was changed",
         )
     return None
 
@@ -417,7 +423,7 @@ def _refresh_command(node: str) -> str:
 
 
 def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> FromModel:
-    """Choose the pod CIDRs of ``hosts``, if they need some and the controller manager allocates none."""
+    """Add pod CIDRs for ``hosts`` to ``source``, if nodes need them and the controller manager allocates none."""
     settings, model = cluster.settings, source.model
     if model.control_plane.allocates_pod_cidrs or not (
         model.uses("pod_cidr") or cni.driver_for(settings.cni).needs_pod_cidr
@@ -435,12 +441,12 @@ def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hos
     given = {host.name: split_pair(str(host.variables.get("node_pod_cidr") or "")) for host in hosts}
     masks = settings.node_masks
     if not (model.uses("pod_cidr6") or any(map(first_ipv6, known.values()))):
-        # The flags have a pair, but the nodes use one family.
+        # pod_cidr may list both address families although the nodes use only the first.
         masks = {settings.pod_networks[0]: settings.pod_cidr_node_mask}
     return source.model_copy(update={"pod_cidrs": pod_cidrs.choose_pairs(masks, known, given)})
 
 
-def _unverified(source: FromModel, cluster: Cluster) -> Iterator[str]:
+def _model_warnings(source: FromModel, cluster: Cluster) -> Iterator[str]:
     model, sandbox = source.model, cluster.settings.pause_image
     if not source.compared:
         yield "the worker model is not compared with a running node: no worker is Ready"
@@ -455,7 +461,10 @@ def _unverified(source: FromModel, cluster: Cluster) -> Iterator[str]:
 def entries_to_add(
     session: PlanningSession, model: WorkerModel, state: ClusterState, hosts: Sequence[Host]
 ) -> NodeEntries:
-    """Return where new ``hosts`` need entries; raises PreflightError if an API server would not find their kubelets."""
+    """Return the /etc/hosts entries and routes to add for the new ``hosts``.
+
+    Raises PreflightError if an API server could not resolve the name of a new node.
+    """
     masters = session.cluster.masters if model.control_plane.needs_names else ()
     known = {model.reference, *(node.name for node in state.nodes)}
     lacking = on_each(masters, lambda master: _lacks_names(session, master, hosts, known - {master.name}))
@@ -494,7 +503,7 @@ def _choose_ipv6(
 def hosts_file_lines(
     cluster: Cluster, state: ClusterState, hosts: Sequence[Host], lines: Sequence[str], former: Iterable[str]
 ) -> tuple[str, ...]:
-    """Return the ``lines`` of a reference's /etc/hosts for new ``hosts``, with today's nodes for ``former`` ones."""
+    """Adapt the ``lines`` of a reference's /etc/hosts for new ``hosts``: current nodes replace ``former`` nodes."""
     nodes = {node.name: node.internal_ip for node in state.nodes if node.internal_ip}
     nodes |= {host.name: host.address for host in (*cluster.masters, *cluster.etcd, *cluster.workers, *hosts)}
     known = {name: address for name, address in sorted(nodes.items()) if name != address and is_address(address)}
@@ -526,14 +535,14 @@ def _entries(
     ready = tuple(node.name for node in state.nodes if node.ready and node.name in others)
     for path, text in model.texts.items():
         # One line for each address family.
-        if found := [(before, line) for before, line in pairwise(text.split("\n")) if is_for_peers(line)]:
+        if routes := [(before, line) for before, line in pairwise(text.split("\n")) if is_for_peers(line)]:
             nodes = filter(None, (state.node(host.name) for host in hosts))
             return NodeEntries(
                 names_on=tuple(masters),
                 routes_on=ready,
                 file=path,
-                route="\n".join(line for _, line in found),
-                after=found[0][0],
+                route="\n".join(line for _, line in routes),
+                after=routes[0][0],
                 addresses6={node.name: node.internal_ip6 for node in nodes if node.internal_ip6},
             )
     return NodeEntries(names_on=tuple(masters))
