@@ -43,7 +43,7 @@ def _has_job(cluster: Cluster) -> bool:
 def show(cluster: Cluster, end: datetime) -> None:
     """Print the notice."""
     note = (
-        f"note: no job renews certificates, and the first that is known here ends on {end:%Y-%m-%d}. Add a job with "
+        f"note: no job renews certificates, and the earliest known one expires on {end:%Y-%m-%d}. Add a job with "
         f"the action {{do: certs, renew: true}} to {cluster.directory / 'jobs.yaml'}, or run before then: "
         "scaler certs renew"
     )

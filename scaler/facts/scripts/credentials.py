@@ -16,7 +16,10 @@ from scaler.facts.scripts.common import (
 KUBECONFIG = re.compile(r"kind[\"']?\s*:\s*[\"']?Config\b")
 PEM = re.compile(r"-----BEGIN [A-Z ]*(?:CERTIFICATE|PRIVATE KEY)-----")
 KEY = re.compile(r"(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END|\Z)", re.DOTALL)
-SECRET = re.compile(r"((?:key-data|token|secret|password|value)[\"']?\s*:\s*)(\"[^\"]*\"|'[^']*'|[^\s,}]+)")
+SECRET_KEY = r"(?:key-data|token|secret|password|value)[\"']?\s*:"
+SECRET = re.compile("(" + SECRET_KEY + r"\s*)(\"[^\"]*\"|'[^']*'|[^\s,}]+)")
+# A YAML value that continues on lines with more indentation than its key, as after "client-key-data: >-".
+LONG_SECRET = re.compile(r"^(( *)[\w\"'-]*" + SECRET_KEY + r").*(?:\n(?:[ \r]*\n)*\2 +\S.*)+", re.MULTILINE)
 
 
 def paths(files: List[str], places: List[str]) -> Iterator[str]:
@@ -36,5 +39,5 @@ def read(files: List[str], places: List[str]) -> Json:
         with contextlib.suppress(UnicodeDecodeError):
             text = small_file(path).decode()
             if PEM.search(text) or KUBECONFIG.search(text):
-                found[path] = SECRET.sub(r"\1hidden", KEY.sub(r"\1hidden\2", text))
+                found[path] = SECRET.sub(r"\1hidden", LONG_SECRET.sub(r"\1 hidden", KEY.sub(r"\1hidden\2", text)))
     return {"files": found, "of_network": of_network}

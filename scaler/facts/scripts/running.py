@@ -31,7 +31,7 @@ INLINE = re.compile(r"client-certificate-data:\s*[\"']?([A-Za-z0-9+/=]+)")
 # Fields of kube-proxy's configuration, which scaler and similar installers write as YAML with one key on each line.
 MODE = re.compile(r"^mode:\s*[\"']?(\w*)", re.MULTILINE)
 SCHEDULER = re.compile(r"^ipvs:\s*\n(?:[ \t]+.*\n)*?[ \t]+scheduler:\s*[\"']?(\w*)", re.MULTILINE)
-QUOTA = re.compile(r"quota-backend-bytes[:=]\s*(\d+)")
+QUOTA = re.compile(r"quota-backend-bytes[:=\s]\s*(\d+)")
 # The path of the kubeconfig in kube-proxy's configuration file. A kubelet gets its path from a flag.
 KUBECONFIG = re.compile(r"^\s*kubeconfig:\s*[\"']?([^\s\"']+)", re.MULTILINE)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from scaler.model.durations import parse
 from scaler.model.worker_model import ControlPlane
 
 if TYPE_CHECKING:
@@ -19,10 +20,12 @@ def from_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool)
         for each in masters
     ]
     durations = [value for each in masters for flag, value in each.items() if flag.endswith("cluster-signing-duration")]
-    hours = [int("".join(re.findall(r"^(\d+)h", text)) or 0) for text in durations]
+    days = [(parse(text) or 0) // 86400 for text in durations]
     return ControlPlane(
         needs_names=["Hostname"] in first,
-        allocates_pod_cidrs=any(each.get("allocate-node-cidrs", "false") != "false" for each in masters),
+        allocates_pod_cidrs=any(
+            each.get("allocate-node-cidrs", "0").lower() not in {"false", "f", "0"} for each in masters
+        ),
         network_daemonset=network_daemonset,
-        certificate_days=min(hours) // 24 if hours else ControlPlane().certificate_days,
+        certificate_days=min(days, default=ControlPlane().certificate_days),
     )

@@ -13,6 +13,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from scaler.facts import credentials
 from scaler.facts.credentials import ClusterIdentity
 from scaler.facts.node_parts import Parts
+from scaler.facts.scripts import credentials as script
 from scaler.pki import certificates
 from scaler.pki.certificates import CertificateSubject
 from tests.fakes.context import host
@@ -207,3 +208,13 @@ def test_the_key_of_the_cni_plugin_is_the_nodes_own(disk: Disk, ca: Pair) -> Non
     disk.write("/etc/cni/net.d/10-calico.conflist", f'{{"etcd_key_file": "{own}", "other": "{installers}"}}')
     deleted, others, _ = disk.inspect(ClusterIdentity(ca.certificate.decode(), SERVER))
     assert (deleted, {*others}) == ({paths[0], copy}, {*paths[1:]})
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+@pytest.mark.parametrize("value", [">-\n      S3CR\n      S3CR", "|\n\n      S3CR", "S3CR\n      S3CR", "\n      S3CR"])
+def test_a_key_of_several_lines_stays_on_the_host(tmp_path: Path, value: str, newline: str) -> None:
+    text = f"kind: Config\nusers:\n- user:\n    client-key-data: {value}\n    username: me\n  name: x\n"
+    (tmp_path / "config").write_text(text, newline=newline)
+    (sent,) = script.read([str(tmp_path / "config")], [])["files"].values()
+    assert "S3CR" not in sent
+    assert yaml.safe_load(sent)["users"] == [{"name": "x", "user": {"client-key-data": "hidden", "username": "me"}}]
