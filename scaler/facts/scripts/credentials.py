@@ -16,10 +16,10 @@ from scaler.facts.scripts.common import (
 KUBECONFIG = re.compile(r"kind[\"']?\s*:\s*[\"']?Config\b")
 PEM = re.compile(r"-----BEGIN [A-Z ]*(?:CERTIFICATE|PRIVATE KEY)-----")
 KEY = re.compile(r"(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END|\Z)", re.DOTALL)
-SECRET_KEY = r"(?:key-data|token|secret|password|value)[\"']?\s*:"
-SECRET = re.compile("(" + SECRET_KEY + r"\s*)(\"[^\"]*\"|'[^']*'|[^\s,}]+)")
+MASKED_FIELD = r"(?:key-data|token|secret|password|value)[\"']?\s*:"
+SECRET = re.compile("(" + MASKED_FIELD + r"\s*)(\"[^\"]*\"|'[^']*'|[^\s,}]+)")
 # A YAML value that continues on lines with more indentation than its key, as after "client-key-data: >-".
-LONG_SECRET = re.compile(r"^(( *)[\w\"'-]*" + SECRET_KEY + r").*(?:\n(?:[ \r]*\n)*\2 +\S.*)+", re.MULTILINE)
+LONG_SECRET = re.compile(r"^(( *)[\w\"'-]*" + MASKED_FIELD + r").*(?:\n(?:[ \r]*\n)*\2 +\S.*)+", re.MULTILINE)
 
 
 def paths(files: List[str], places: List[str]) -> Iterator[str]:
