@@ -82,6 +82,15 @@ def test_a_module_reports_a_failure_with_each_python_at_hand(python: Path | str,
     assert r'"msg": "/bin/sh failed with exit status 3: \u8282\ufffd"' in done.stdout
 
 
+@pytest.mark.parametrize("python", [sys.executable, *pythons.installed().values()], ids=str)
+def test_the_bundle_is_sent_with_all_its_imports(python: Path | str, tmp_path: Path) -> None:
+    file = {"dest": str(tmp_path / "link"), "link": "target", "content": "", "sha256": ""}
+    args = {"operation": "test", "receipt": str(tmp_path / "receipt.json"), "files": [file]}
+    program = host_modules.program("scaler_bundle", host_modules.request("scaler_bundle", args, check_mode=True))
+    done = subprocess.run([python, "-"], input=program, capture_output=True, text=True, env={}, check=False)
+    assert f'"changed_files": ["{file["dest"]}"]' in done.stdout, done.stderr
+
+
 @pytest.mark.parametrize("function", ["adopt.has_marker", "balancer.read", "running.commands"])
 def test_a_script_runs_with_those_that_it_imports(
     function: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

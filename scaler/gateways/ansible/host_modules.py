@@ -22,8 +22,7 @@ from scaler import assets
 from scaler.model.inventory import DEFAULT_PYTHON
 
 _DOCUMENTATION = re.compile(r'^DOCUMENTATION = r"""(.*?)"""', re.MULTILINE | re.DOTALL)
-# The others import it.
-_FIRST = "scaler_module"
+_IMPORT = re.compile(r"^(?:from|import) (scaler_\w+)", re.MULTILINE)
 # Any Python reads this as far as the check of its version.
 _PROGRAM = """\
 import sys
@@ -45,7 +44,7 @@ _ANY_PYTHON = f'"$(command -v {DEFAULT_PYTHON} || command -v /usr/libexec/platfo
 @cache
 def options(module: str) -> dict[str, dict[str, Any]]:
     """Return the options in the documentation of ``module``."""
-    (documentation,) = _DOCUMENTATION.findall(_source("library", module))
+    (documentation,) = _DOCUMENTATION.findall(_sources("library", module)[module])
     return dict(yaml.safe_load(documentation)["options"])
 
 
@@ -59,13 +58,17 @@ def request(module: str, args: dict[str, Any], *, check_mode: bool = False, diff
 
 def program(module: str, called_with: dict[str, Any]) -> str:
     """Return one program, in ASCII, that runs ``module`` with the result of ``request``."""
-    names = {path.stem for path in (assets.PLAYBOOKS / "module_utils").glob("*.py")}
-    sources = [(name, _source("module_utils", name)) for name in (_FIRST, *sorted(names - {_FIRST}))]
-    return _PROGRAM.format(data=ascii(json.dumps([[*sources, (module, _source("library", module))], called_with])))
+    return _PROGRAM.format(data=ascii(json.dumps([list(_sources("library", module).items()), called_with])))
 
 
-def _source(directory: str, name: str) -> str:
-    return (assets.PLAYBOOKS / directory / f"{name}.py").read_text(encoding="utf-8")
+@cache
+def _sources(directory: str, module: str) -> dict[str, str]:
+    """Return the sources of ``module`` and of the module_utils that it needs, by name, each after its imports."""
+    source = (assets.PLAYBOOKS / directory / f"{module}.py").read_text(encoding="utf-8")
+    return {
+        **{name: text for each in _IMPORT.findall(source) for name, text in _sources("module_utils", each).items()},
+        module: source,
+    }
 
 
 class HostModule(ActionBase):  # type: ignore[misc]
