@@ -100,7 +100,7 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from subprocess import CompletedProcess
-from typing import Any, Collection, Dict, Iterable, Iterator, List, NamedTuple, NoReturn, Optional, Set, Tuple
+from typing import Any, Callable, Collection, Dict, Iterable, Iterator, List, NamedTuple, NoReturn, Optional, Set, Tuple
 
 import scaler_zstd
 from scaler_digests import BLOCK, KNOWN, digest_of
@@ -129,9 +129,9 @@ FLUSH_BYTES_BESIDE_ETCD = 1 << 20
 PROCESSES = Path("/proc")
 
 
-def runs_etcd() -> bool:
+def runs_etcd(processes: Path) -> bool:
     """Return whether an etcd member runs on this host."""
-    for name in PROCESSES.glob("[0-9]*"):
+    for name in processes.glob("[0-9]*"):
         with contextlib.suppress(OSError):
             if read(name / "comm") == "etcd\n":
                 return True
@@ -210,23 +210,25 @@ def states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
 class Operation:
     """One change of this host: the only one that runs, done once, and done to its end if nobody waits for it."""
 
-    def __init__(self, module: Module) -> None:
+    def __init__(self, module: Module, directory: Path, wait_seconds: float) -> None:
         self.module = module
+        self.directory = directory
+        self.wait_seconds = wait_seconds
         self.name: str = module.params["operation"]
-        self.result = RUNNING / f"{self.name}.json"
+        self.result = self.directory / f"{self.name}.json"
         self.detached = False
         self.unit = ""
         self.lock = -1
 
     def begin(self) -> None:
         """Wait until no other operation runs on this host; one that was done already ends here with its result."""
-        RUNNING.mkdir(mode=0o700, exist_ok=True)
-        self.lock = os.open(RUNNING, os.O_RDONLY | os.O_DIRECTORY)
+        self.directory.mkdir(mode=0o700, exist_ok=True)
+        self.lock = os.open(self.directory, os.O_RDONLY | os.O_DIRECTORY)
         signal.signal(signal.SIGALRM, self.too_long)
-        signal.alarm(round(scaled(WAIT_SECONDS)))
+        signal.alarm(round(scaled(self.wait_seconds)))
         fcntl.flock(self.lock, fcntl.LOCK_EX)
         signal.alarm(0)
-        for left in RUNNING.iterdir():
+        for left in self.directory.iterdir():
             # A result that was never collected belongs to a run that has continued without it, or has ended.
             if left != self.result:
                 left.unlink()
@@ -236,7 +238,7 @@ class Operation:
     def too_long(self, *_: object) -> NoReturn:
         """End: another operation does not."""
         self.module.fail_json(
-            msg=f"another operation of scaler runs on this host for more than {limit_text(WAIT_SECONDS)}"
+            msg=f"another operation of scaler runs on this host for more than {limit_text(self.wait_seconds)}"
         )
         raise SystemExit(1)
 
@@ -316,11 +318,28 @@ class Operation:
         raise SystemExit(0)
 
 
-class Bundle:
+class Staging:
+    """The staged files of one run, and the directories and accounts that were created for them."""
+
+    def __init__(self, module: Module, cache: Path, processes: Path, owner_of: Callable[..., Tuple[int, int]]) -> None:
+        self.module = module
+        self.cache = cache
+        self.processes = processes
+        self.owner_of = owner_of
+        self.staged: Dict[str, Path] = {}
+        # Digests of the binaries that are on this host already and need not be sent.
+        self.here: Set[str] = set()
+        self.made: List[str] = []
+        self.new_users: List[str] = []
+        self.new_groups: List[str] = []
+        self.notices: List[str] = []
+
+
+class Bundle(Staging):
     """One run of the module."""
 
     def __init__(self, module: Module, operation: Operation) -> None:
-        self.module = module
+        super().__init__(module, CACHE, PROCESSES, owner_of)
         self.operation = operation
         self.files: List[Dict[str, Any]] = [with_own_python(file) for file in module.params["files"]]
         self.units: List[Dict[str, Any]] = module.params["units"]
@@ -331,13 +350,6 @@ class Bundle:
         # The files that this bundle replaced. Each bundle has its own directory, since its receipt has its own
         # lifetime.
         self.kept = self.receipt.with_suffix(".kept")
-        self.staged: Dict[str, Path] = {}
-        # Digests of the binaries that are on this host already and need not be sent.
-        self.here: Set[str] = set()
-        self.made: List[str] = []
-        self.new_users: List[str] = []
-        self.new_groups: List[str] = []
-        self.notices: List[str] = []
 
     def fail(self, message: str, **more: object) -> NoReturn:
         """End with ``message``; what was staged is removed, so every old file is intact."""
@@ -357,17 +369,17 @@ class Bundle:
         """Bring every file and unit to the wanted state."""
         written = Written(self.receipt.parent)
         self.must_be_decided(written)
-        changed = [file for file in (as_edited(each, written) for each in self.files) if self.differs(file)]
+        changed = [file for file in (as_edited(each, written) for each in self.files) if differs(file)]
         binaries = {file["sha256"] for file in changed if "content" not in file}
         self.here = {digest for digest in binaries if in_cache(digest)}
         missing = self.missing(binaries)
         names = [file["dest"] for file in changed]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
         if self.module.diff:
-            answer["diff"] = [self.diff(file) for file in changed]
+            answer["diff"] = [diff(file) for file in changed]
         if self.module.check_mode:
             self.validate_content(changed)
-            self.module.exit_json(changed=bool(changed) or self.units_differ(names), **answer)
+            self.module.exit_json(changed=bool(changed) or units_differ(self.units, self.running), **answer)
         if missing:
             self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
         self.operation.outlive()
@@ -386,7 +398,8 @@ class Bundle:
             self.remember(changed, before)
             self.put(changed)
         written.record(self.files, names)
-        started = self.run_units({unit for file in changed for unit in file["units"]}, names)
+        restart = {unit for file in changed for unit in file["units"]}
+        started = run_units(self.units, self.running, restart, names, self.fail)
         answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
 
@@ -463,33 +476,6 @@ class Bundle:
                 if done.returncode != 0:
                     self.fail(f"user {user['name']} cannot be created: {done.stderr.strip()}")
 
-    def differs(self, file: Dict[str, Any]) -> bool:
-        """Tell whether ``file`` is not what it should be: content, mode or owner."""
-        path = Path(file["dest"])
-        if file.get("keep") and path.exists():
-            return False
-        if "link" in file:
-            return not path.is_symlink() or os.readlink(path) != file["link"]
-        if digest_of(path) != file["sha256"]:
-            return True
-        found = path.stat()
-        try:
-            owner, group = owner_of(file)
-        except KeyError:  # a user that is made with the files
-            return True
-        return found.st_mode & 0o7777 != int(file["mode"], 8) or (found.st_uid, found.st_gid) != (owner, group)
-
-    def diff(self, file: Dict[str, Any]) -> Dict[str, str]:
-        """Return the difference for --diff; of a secret and of a binary only that there is one."""
-        dest = file["dest"]
-        if "link" in file:
-            return {"prepared": f"{dest}: will become a link to {file['link']}\n"}
-        if not is_plain(file):
-            return {"prepared": f"{dest}: will become {file['sha256'][:16]}... (content not shown)\n"}
-        before = Path(dest).read_text(encoding="utf-8", errors="replace") if Path(dest).exists() else ""
-        after = base64.b64decode(file["content"]).decode(errors="replace")
-        return {"before_header": dest, "after_header": dest, "before": before, "after": after}
-
     def stage(self, changed: List[Dict[str, Any]]) -> int:
         """Write every changed file beside its place, verified and flushed; return the archive's size in bytes."""
         try:
@@ -497,7 +483,8 @@ class Bundle:
                 if "link" in file:
                     self.link(file)
                 elif "content" in file:
-                    self.must_match(file, write_file(self.create(file), file, [base64.b64decode(file["content"])]))
+                    content = base64.b64decode(file["content"])
+                    self.must_match(file, write_file(self.create(file), file["mode"], self.owner_of(file), [content]))
             return self.stage_binaries([file for file in changed if file["dest"] not in self.staged], {})
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
@@ -509,13 +496,13 @@ class Bundle:
             lacking = [file["dest"] for file in files if file["sha256"] not in {*self.here, *members}]
             if lacking:
                 self.fail(f"the archive lacks {', '.join(lacking)}")
-            threads, piece = (1, FLUSH_BYTES_BESIDE_ETCD) if runs_etcd() else (THREADS, FLUSH_BYTES)
+            threads, piece = (1, FLUSH_BYTES_BESIDE_ETCD) if runs_etcd(self.processes) else (THREADS, FLUSH_BYTES)
 
             def fill(file: Dict[str, Any]) -> str:
                 digest = file["sha256"]
                 here = digest in self.here
-                blocks = blocks_of(installed.get(digest, CACHE / digest)) if here else unpacked(members[digest])
-                return write_file(self.staged[file["dest"]], file, blocks, piece)
+                blocks = blocks_of(installed.get(digest, self.cache / digest)) if here else unpacked(members[digest])
+                return write_file(self.staged[file["dest"]], file["mode"], self.owner_of(file), blocks, piece)
 
             for file in files:
                 self.create(file)
@@ -592,7 +579,7 @@ class Bundle:
             directory.mkdir(mode=0o755)
             self.made.append(str(directory))
             if str(directory) in self.module.params["owners"]:
-                os.chown(str(directory), *owner_of(self.module.params["owners"][str(directory)]))
+                os.chown(str(directory), *self.owner_of(self.module.params["owners"][str(directory)]))
 
     def must_lead_somewhere(self, path: Path) -> None:
         """End where ``path`` is a link to nothing."""
@@ -604,44 +591,16 @@ class Bundle:
 
     def remember(self, changed: List[Dict[str, Any]], before: Dict[str, Any]) -> None:
         """Write the receipt before anything is replaced: what was there, and whose bundle this is."""
-        receipt = self.read_receipt() or {"files": {}, "units": [], "directories": [], "before": before}
+        receipt = read_receipt(self.receipt) or {"files": {}, "units": [], "directories": [], "before": before}
         receipt["directories"] += self.made
         receipt["users"] = [*receipt.get("users", ()), *self.new_users]
         if self.new_groups:
             receipt["groups"] = [*receipt.get("groups", ()), *self.new_groups]
-        for file in changed:
-            dest = Path(file["dest"])
-            if file["dest"] in receipt["files"]:
-                continue
-            name = None
-            if os.path.lexists(dest):
-                name = kept_name(file["dest"])
-                self.kept.mkdir(parents=True, exist_ok=True, mode=0o700)
-                copy(dest, self.kept / name)
-            receipt["files"][file["dest"]] = name
-        known = [unit["name"] for unit in receipt["units"]]
-        now = states(self.units)
-        for unit in self.units:
-            if unit["name"] not in known:
-                active, enabled = now[unit["name"]]
-                receipt["units"].append({"name": unit["name"], "enabled": enabled, "active": active})
+        record_files(receipt, changed, self.kept)
+        record_units(receipt, self.units)
         # A run by hand has no claim. Then the claim of an unfinished scaler run stays.
         receipt["claim"] = self.module.params["claim"] or receipt.get("claim", {})
-        self.receipt.parent.mkdir(parents=True, exist_ok=True)
-        temporary = self.receipt.with_suffix(".new")
-        with temporary.open("w") as out:
-            json.dump(receipt, out, indent=1)
-            out.flush()
-            os.fsync(out.fileno())
-        temporary.replace(self.receipt)
-
-    def read_receipt(self) -> Optional[Dict[str, Any]]:
-        """Return what an earlier run left, None where there was none."""
-        try:
-            receipt: Dict[str, Any] = json.loads(self.receipt.read_text())
-        except (FileNotFoundError, ValueError):
-            return None
-        return receipt
+        write_receipt(self.receipt, receipt)
 
     def put(self, changed: List[Dict[str, Any]]) -> None:
         """Rename all staged files into place and make that last."""
@@ -652,39 +611,6 @@ class Bundle:
             descriptor = os.open(directory, os.O_RDONLY)
             os.fsync(descriptor)
             os.close(descriptor)
-
-    def units_differ(self, changed: List[str]) -> bool:
-        """Tell, for check mode, whether a unit would be started or enabled."""
-        del changed
-        now = states(self.units)
-        started = any(not now[u["name"]][0] for u in self.running if u.get("state", "started") == "started")
-        return started or any(not now[u["name"]][1] for u in self.running if u.get("enabled", True))
-
-    def run_units(self, restart: Set[str], changed: List[str]) -> List[str]:
-        """Reload systemd if need be, then enable and start (or restart) the units in order; return those acted on."""
-        if any("/systemd/" in name for name in changed):
-            systemctl("daemon-reload")
-        acted = []
-        now = states(self.units)
-        names = [unit["name"] for unit in self.running if unit.get("enabled", True)]
-        if not all(now[name][1] for name in names):
-            done = systemctl("enable", "--no-reload", *names)
-            if done.returncode != 0:
-                self.fail(f"units cannot be enabled: {done.stderr.strip()}")
-            acted += names
-        for unit in self.running:
-            name = unit["name"]
-            active = now[name][0]
-            if unit.get("state", "started") == "placed" or (active and name not in restart):
-                continue
-            # Only a restart applies a changed unit file. A unit that is still starting is not interrupted.
-            reload = unit.get("reload") and f"/etc/systemd/system/{name}" not in changed
-            verb = "start" if name not in restart else "reload" if active and reload else "restart"
-            acted.append(name)
-            why = act(verb, name, float(unit.get("start_seconds", 0)))
-            if why and not unit.get("may_fail"):
-                self.fail(f"{name} does not start: {why}", log=log_of(name))
-        return acted
 
     # -- cached -------------------------------------------------------------------------------------------------
 
@@ -724,11 +650,11 @@ class Bundle:
 
     def absent(self) -> None:
         """Stop the units, end the pods, put back what the receipt names, wipe the directories given."""
-        receipt = self.read_receipt()
+        receipt = read_receipt(self.receipt)
         if receipt is None:
             self.module.exit_json(changed=False, changed_files=[])
             return
-        self.must_be_ours(receipt.get("claim", {}))
+        must_be_ours(self.module, receipt.get("claim", {}))
         files: Dict[str, Optional[str]] = receipt["files"]
         if self.module.check_mode:
             self.module.exit_json(changed=True, changed_files=sorted(files))
@@ -738,7 +664,7 @@ class Bundle:
         units = [unit["name"] for unit in receipt["units"]]
         beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
         os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
-        containers = self.stop(receipt["units"])
+        containers = stop(receipt["units"], pods=self.module.params["pods"])
         for command in self.module.params["before"]:
             # Continue after an error: the next preflight finds what a command has left.
             run([sys.executable if word == PYTHON else word for word in command], timeout=60)
@@ -771,23 +697,6 @@ class Bundle:
             self.receipt.parent.rmdir()
         self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices, stays=stays)
 
-    def stop(self, units: List[Dict[str, Any]]) -> Set[str]:
-        """Stop the units, the last one first, and the pods' containers once no kubelet starts them; return those."""
-        names = [unit["name"] for unit in reversed(units)]
-        containers = set()
-        if not names:
-            return containers
-        if self.module.params["pods"]:
-            # Docker may require flanneld, and would stop with it.
-            runtime = [name for name in names if name.startswith(("containerd", "docker", "flannel"))]
-            systemctl("stop", *[name for name in names if name not in runtime])
-            containers = remove_containers()
-            if any(name.startswith("docker") for name in runtime):
-                containers |= remove_docker_containers()
-        systemctl("stop", *names)
-        systemctl("disable", "--no-reload", *[unit["name"] for unit in units if not unit["enabled"]])
-        return containers
-
     def wipe(self, directory: str, before: Dict[str, Any]) -> None:
         """Reset ``directory`` to its state ``before``; end where something cannot be unmounted there."""
         mounted = wipe(Path(directory), before["paths"], before["mounts"])
@@ -797,13 +706,145 @@ class Bundle:
             )
             self.module.fail_json(msg=why)
 
-    def must_be_ours(self, claim: Dict[str, Any]) -> None:
-        """End where the host is another's than is said."""
-        said = self.module.params["claim"]
-        other = [key for key in ("cluster", "node") if said.get(key) and claim.get(key, said[key]) != said[key]]
-        if other:
-            whose = f"node {claim.get('node')} of cluster {claim.get('cluster')}"
-            self.module.fail_json(msg=f"this host is {whose}; nothing was changed")
+
+def differs(file: Dict[str, Any]) -> bool:
+    """Tell whether ``file`` is not what it should be: content, mode or owner."""
+    path = Path(file["dest"])
+    if file.get("keep") and path.exists():
+        return False
+    if "link" in file:
+        return not path.is_symlink() or os.readlink(path) != file["link"]
+    if digest_of(path) != file["sha256"]:
+        return True
+    found = path.stat()
+    try:
+        owner, group = owner_of(file)
+    except KeyError:  # a user that is made with the files
+        return True
+    return found.st_mode & 0o7777 != int(file["mode"], 8) or (found.st_uid, found.st_gid) != (owner, group)
+
+
+def diff(file: Dict[str, Any]) -> Dict[str, str]:
+    """Return the difference for --diff; of a secret and of a binary only that there is one."""
+    dest = file["dest"]
+    if "link" in file:
+        return {"prepared": f"{dest}: will become a link to {file['link']}\n"}
+    if not is_plain(file):
+        return {"prepared": f"{dest}: will become {file['sha256'][:16]}... (content not shown)\n"}
+    before = Path(dest).read_text(encoding="utf-8", errors="replace") if Path(dest).exists() else ""
+    after = base64.b64decode(file["content"]).decode(errors="replace")
+    return {"before_header": dest, "after_header": dest, "before": before, "after": after}
+
+
+def read_receipt(path: Path) -> Optional[Dict[str, Any]]:
+    """Return what an earlier run left, None where there was none."""
+    try:
+        receipt: Dict[str, Any] = json.loads(path.read_text())
+    except (FileNotFoundError, ValueError):
+        return None
+    return receipt
+
+
+def units_differ(units: List[Dict[str, Any]], running: List[Dict[str, Any]]) -> bool:
+    """Tell, for check mode, whether a unit would be started or enabled."""
+    now = states(units)
+    started = any(not now[u["name"]][0] for u in running if u.get("state", "started") == "started")
+    return started or any(not now[u["name"]][1] for u in running if u.get("enabled", True))
+
+
+def run_units(
+    units: List[Dict[str, Any]],
+    running: List[Dict[str, Any]],
+    restart: Set[str],
+    changed: List[str],
+    fail: Callable[..., NoReturn],
+) -> List[str]:
+    """Reload systemd if need be, then enable and start (or restart) the units in order; return those acted on."""
+    if any("/systemd/" in name for name in changed):
+        systemctl("daemon-reload")
+    acted = []
+    now = states(units)
+    names = [unit["name"] for unit in running if unit.get("enabled", True)]
+    if not all(now[name][1] for name in names):
+        done = systemctl("enable", "--no-reload", *names)
+        if done.returncode != 0:
+            fail(f"units cannot be enabled: {done.stderr.strip()}")
+        acted += names
+    for unit in running:
+        name = unit["name"]
+        active = now[name][0]
+        if unit.get("state", "started") == "placed" or (active and name not in restart):
+            continue
+        # Only a restart applies a changed unit file. A unit that is still starting is not interrupted.
+        reload = unit.get("reload") and f"/etc/systemd/system/{name}" not in changed
+        verb = "start" if name not in restart else "reload" if active and reload else "restart"
+        acted.append(name)
+        why = act(verb, name, float(unit.get("start_seconds", 0)))
+        if why and not unit.get("may_fail"):
+            fail(f"{name} does not start: {why}", log=log_of(name))
+    return acted
+
+
+def stop(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:
+    """Stop the units, the last one first, and the pods' containers once no kubelet starts them; return those."""
+    names = [unit["name"] for unit in reversed(units)]
+    containers = set()
+    if not names:
+        return containers
+    if pods:
+        # Docker may require flanneld, and would stop with it.
+        runtime = [name for name in names if name.startswith(("containerd", "docker", "flannel"))]
+        systemctl("stop", *[name for name in names if name not in runtime])
+        containers = remove_containers()
+        if any(name.startswith("docker") for name in runtime):
+            containers |= remove_docker_containers()
+    systemctl("stop", *names)
+    systemctl("disable", "--no-reload", *[unit["name"] for unit in units if not unit["enabled"]])
+    return containers
+
+
+def must_be_ours(module: Module, claim: Dict[str, Any]) -> None:
+    """End where the host is another's than is said."""
+    said = module.params["claim"]
+    other = [key for key in ("cluster", "node") if said.get(key) and claim.get(key, said[key]) != said[key]]
+    if other:
+        whose = f"node {claim.get('node')} of cluster {claim.get('cluster')}"
+        module.fail_json(msg=f"this host is {whose}; nothing was changed")
+
+
+def record_files(receipt: Dict[str, Any], changed: List[Dict[str, Any]], kept: Path) -> None:
+    """Add new files to ``receipt``, and copy the files that they replace into the directory ``kept``."""
+    for file in changed:
+        dest = Path(file["dest"])
+        if file["dest"] in receipt["files"]:
+            continue
+        name = None
+        if os.path.lexists(dest):
+            name = kept_name(file["dest"])
+            kept.mkdir(parents=True, exist_ok=True, mode=0o700)
+            copy(dest, kept / name)
+        receipt["files"][file["dest"]] = name
+
+
+def record_units(receipt: Dict[str, Any], units: List[Dict[str, Any]]) -> None:
+    """Add new units to ``receipt``, each with its current state."""
+    known = [unit["name"] for unit in receipt["units"]]
+    now = states(units)
+    for unit in units:
+        if unit["name"] not in known:
+            active, enabled = now[unit["name"]]
+            receipt["units"].append({"name": unit["name"], "enabled": enabled, "active": active})
+
+
+def write_receipt(path: Path, receipt: Dict[str, Any]) -> None:
+    """Replace the receipt at ``path`` atomically."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    temporary = path.with_suffix(".new")
+    with temporary.open("w") as out:
+        json.dump(receipt, out, indent=1)
+        out.flush()
+        os.fsync(out.fileno())
+    temporary.replace(path)
 
 
 def remove_docker_bridge(files: Dict[str, Optional[str]]) -> List[str]:
@@ -827,8 +868,8 @@ def remove_accounts(users: List[str], groups: List[str]) -> None:
         run(["groupdel", name])
 
 
-def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:
-    """Write and flush ``blocks`` to ``path``, with the mode and owner of ``file``; return their SHA-256."""
+def write_file(path: Path, mode: str, owner: Tuple[int, int], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:
+    """Write and flush ``blocks`` to ``path``, with ``mode`` and ``owner``; return their SHA-256."""
     found, flushed = hashlib.sha256(), 0
     with open(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb") as out:
         for block in blocks:
@@ -838,8 +879,8 @@ def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes], piece:
                 if out.tell() - flushed >= piece:
                     flushed = out.tell()
                     os.fdatasync(out.fileno())
-        os.fchmod(out.fileno(), int(file["mode"], 8))
-        os.fchown(out.fileno(), *owner_of(file))
+        os.fchmod(out.fileno(), int(mode, 8))
+        os.fchown(out.fileno(), *owner)
         out.flush()
         os.fsync(out.fileno())
     return found.hexdigest()
@@ -991,7 +1032,7 @@ def main(module: Module) -> None:
     """Run the module."""
     # The modes of new directories are the same whatever the login's umask is.
     os.umask(0o022)
-    operation = Operation(module)
+    operation = Operation(module, RUNNING, WAIT_SECONDS)
     if not re.fullmatch(r"[A-Za-z0-9_-]{1,200}", operation.name):
         module.fail_json(msg=f"{operation.name!r} is no name of an operation")
     bundle = Bundle(module, operation)
