@@ -1,0 +1,126 @@
+"""Run one change of a host at a time, in a process that survives a lost connection."""
+
+import fcntl
+import os
+import signal
+import sys
+import time
+import traceback
+from pathlib import Path
+from typing import NoReturn
+
+from scaler_module import TIMED_OUT, Module, limit_text, read, run, scaled
+from scaler_units import systemctl
+
+SCOPE_SECONDS = 5.0
+
+
+class Operation:
+    """One change of this host: the only one that runs, done once, and done to its end if nobody waits for it."""
+
+    def __init__(self, module: Module, directory: Path, wait_seconds: float) -> None:
+        self.module = module
+        self.directory = directory
+        self.wait_seconds = wait_seconds
+        self.name: str = module.params["operation"]
+        self.result = self.directory / f"{self.name}.json"
+        self.detached = False
+        self.unit = ""
+        self.lock = -1
+
+    def begin(self) -> None:
+        """Wait until no other operation runs on this host; one that was done already ends here with its result."""
+        self.directory.mkdir(mode=0o700, exist_ok=True)
+        self.lock = os.open(self.directory, os.O_RDONLY | os.O_DIRECTORY)
+        signal.signal(signal.SIGALRM, self.too_long)
+        signal.alarm(round(scaled(self.wait_seconds)))
+        fcntl.flock(self.lock, fcntl.LOCK_EX)
+        signal.alarm(0)
+        for left in self.directory.iterdir():
+            # A result that was never collected belongs to a run that has continued without it, or has ended.
+            if left != self.result:
+                left.unlink()
+        if self.result.exists():
+            self.tell(self.result.read_text())
+
+    def too_long(self, *_: object) -> NoReturn:
+        """End: another operation does not."""
+        self.module.fail_json(
+            msg=f"another operation of scaler runs on this host for more than {limit_text(self.wait_seconds)}"
+        )
+        raise SystemExit(1)
+
+    def outlive(self) -> None:
+        """Go on in a process that does not end with the connection; the one that came only waits for it and tells."""
+        # Open the file before the fork: once the lock is free, another operation may remove it.
+        partial = os.open(self.result.with_suffix(".new"), os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
+        child = os.fork()
+        if child:
+            os.close(self.lock)
+            # Continue after a hangup, to reap the child.
+            signal.signal(signal.SIGHUP, signal.SIG_IGN)
+            os.waitpid(child, 0)
+            os.lseek(partial, 0, os.SEEK_SET)
+            with os.fdopen(partial) as result:
+                text = result.read()
+            # Do not check the exit status: systemd may kill the child when its unit is stopped, after the result is
+            # complete.
+            if not text.endswith("}\n"):
+                self.module.fail_json(msg="the change of this host was killed before its end")
+            self.tell(text)
+        self.detached = True
+        os.setsid()
+        nowhere = os.open(os.devnull, os.O_RDWR)
+        for descriptor in (0, 1, 2):
+            os.dup2(nowhere, descriptor)
+        sys.stdout = os.fdopen(partial, "w")
+        self.leave_the_session()
+
+    def leave_the_session(self) -> None:
+        """Become a unit: a login's own processes may be ended with it."""
+        if not Path("/run/systemd/system").exists():
+            return
+        unit, own = f"scaler-{self.name}.scope", str(os.getpid())
+        manager = ["org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager"]
+        # If systemd does not notice that the unit is empty, the stop ends with a timeout. Do not keep that as a failed
+        # unit.
+        properties = ["PIDs", "au", "1", own, "TimeoutStopUSec", "t", "1000000"]
+        start = ["busctl", "call", *manager, "StartTransientUnit", "ssa(sv)a(sa(sv))", unit, "fail"]
+        done = run([*start, "3", *properties, "CollectMode", "s", "inactive-or-failed", "0"], timeout=30)
+        if done.returncode not in {0, TIMED_OUT}:
+            # systemd has CollectMode from 236 on.
+            done = run([*start, "2", *properties, "0"], timeout=30)
+        why = done.stderr.strip()
+        deadline = time.monotonic() + scaled(SCOPE_SECONDS)
+        while not why and f"/{unit}" not in read(Path("/proc/self/cgroup")):
+            if time.monotonic() > deadline:
+                why = f"it is not in {unit} after {limit_text(SCOPE_SECONDS)}"
+            time.sleep(0.002)
+        self.unit = "" if why else unit
+        if why:
+            self.module.warn(f"this change has no unit of its own and may end with the connection: {why}")
+
+    def end(self, error: BaseException) -> NoReturn:
+        """Put the result, whole, where it is looked for, and end the process that outlives."""
+        try:
+            if not isinstance(error, SystemExit):
+                self.module.fail_json(msg=f"internal error: {error!r}", exception=traceback.format_exc())
+        except SystemExit:
+            pass
+        finally:
+            sys.stdout.flush()
+            self.result.with_suffix(".new").replace(self.result)
+            self.end_the_unit()
+            os._exit(0)
+
+    def end_the_unit(self) -> None:
+        """Have systemd forget the unit: in a container with cgroup v1 it is not notified that the cgroup is empty."""
+        if self.unit:
+            signal.signal(signal.SIGTERM, signal.SIG_IGN)
+            systemctl("stop", "--no-block", self.unit)
+
+    def tell(self, text: str) -> NoReturn:
+        """Tell Ansible what the operation came to; the result stays until it is known to have arrived."""
+        sys.stdout.write(text)
+        sys.stdout.flush()
+        raise SystemExit(0)

@@ -1,0 +1,268 @@
+"""Write files beside their destinations, verify them all, and only then rename them into place."""
+
+import base64
+import contextlib
+import grp
+import hashlib
+import os
+import pwd
+import shutil
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, Callable, Dict, Iterable, Iterator, List, NoReturn, Set, Tuple
+
+from scaler_archives import members_of, unpacked
+from scaler_digests import BLOCK
+from scaler_files import target_of
+from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
+
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+# Unpacking, SHA-256 and writes run without Python's lock.
+THREADS = 4
+# Binaries are flushed piece by piece: what else uses the disk waits behind all that is flushed at once. An etcd member
+# holds up the cluster's writes meanwhile, so beside one the pieces are smaller, and there is only one thread.
+FLUSH_BYTES = 4 << 20
+FLUSH_BYTES_BESIDE_ETCD = 1 << 20
+
+
+class Staging:
+    """The staged files of one run, and the directories and accounts that were created for them."""
+
+    def __init__(self, module: Module, cache: Path, processes: Path, owner_of: Callable[..., Tuple[int, int]]) -> None:
+        self.module = module
+        self.cache = cache
+        self.processes = processes
+        self.owner_of = owner_of
+        self.staged: Dict[str, Path] = {}
+        # Digests of the binaries that are on this host already and need not be sent.
+        self.here: Set[str] = set()
+        self.made: List[str] = []
+        self.new_users: List[str] = []
+        self.new_groups: List[str] = []
+        self.notices: List[str] = []
+
+    def fail(self, message: str, **more: object) -> NoReturn:
+        """End with ``message``; what was staged is removed, so every old file is intact."""
+        for temporary in self.staged.values():
+            remove(temporary)
+        for directory in reversed(self.made):
+            with contextlib.suppress(OSError):
+                Path(directory).rmdir()
+        if self.staged:
+            remove_accounts(self.new_users, self.new_groups)
+        self.module.fail_json(msg="\n".join([message, *self.notices]), **more)
+        raise SystemExit(1)
+
+    def archives(self) -> List[str]:
+        """Return the archives on this host that may have binaries of this bundle."""
+        sent = self.module.params["sent"]
+        # One that was sent ahead is not flushed, so it counts only until the next boot.
+        paths = [self.module.params["payload"], sent and os.path.join(sent, f"{read(BOOT_ID).strip()}.tar")]
+        return [path for path in paths if path and os.path.exists(path)]
+
+    def remove_archives(self) -> None:
+        """Remove the archives, also one that has not arrived completely."""
+        if self.module.params["payload"]:
+            remove(Path(self.module.params["payload"]))
+        if self.module.params["sent"]:
+            shutil.rmtree(self.module.params["sent"], ignore_errors=True)
+
+    def missing(self, digests: Iterable[str]) -> List[str]:
+        """Return those of ``digests`` that the controller has to send."""
+        if self.module.params["payload"]:
+            return []
+        return sorted(set(digests) - self.here - set(members_of(self.archives())))
+
+    def make_users(self) -> None:
+        """Make the system groups and users that files and units name."""
+        for name in self.module.params["groups"]:
+            try:
+                grp.getgrnam(name)
+            except KeyError:
+                self.new_groups.append(name)
+                done = run(["groupadd", "--system", name])
+                if done.returncode != 0:
+                    self.fail(f"group {name} cannot be created: {done.stderr.strip()}")
+        for user in self.module.params["users"]:
+            try:
+                pwd.getpwnam(user["name"])
+            except KeyError:
+                line = f"u {user['name']} - - {user['home']}"
+                self.new_users.append(user["name"])
+                # From standard input, since systemd has --inline only from 238 on.
+                done = run(["systemd-sysusers", "-"], stdin=f"{line}\n")
+                if done.returncode != 0:
+                    self.fail(f"user {user['name']} cannot be created: {done.stderr.strip()}")
+
+    def stage(self, changed: List[Dict[str, Any]]) -> int:
+        """Write every changed file beside its place, verified and flushed; return the archive's size in bytes."""
+        try:
+            for file in changed:
+                if "link" in file:
+                    self.link(file)
+                elif "content" in file:
+                    content = base64.b64decode(file["content"])
+                    self.must_match(file, write_file(self.create(file), file["mode"], self.owner_of(file), [content]))
+            return self.stage_binaries([file for file in changed if file["dest"] not in self.staged], {})
+        except OSError as e:
+            self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
+
+    def stage_binaries(self, files: List[Dict[str, Any]], installed: Dict[str, Path]) -> int:
+        """Stage ``files`` in parallel, out of the cache, the ``installed`` files or the archives; return their size."""
+        try:
+            members = members_of(self.archives())
+            lacking = [file["dest"] for file in files if file["sha256"] not in {*self.here, *members}]
+            if lacking:
+                self.fail(f"the archive lacks {', '.join(lacking)}")
+            threads, piece = (1, FLUSH_BYTES_BESIDE_ETCD) if runs_etcd(self.processes) else (THREADS, FLUSH_BYTES)
+
+            def fill(file: Dict[str, Any]) -> str:
+                digest = file["sha256"]
+                here = digest in self.here
+                blocks = blocks_of(installed.get(digest, self.cache / digest)) if here else unpacked(members[digest])
+                return write_file(self.staged[file["dest"]], file["mode"], self.owner_of(file), blocks, piece)
+
+            for file in files:
+                self.create(file)
+            # The largest first, so that all threads end at about the same time.
+            files = sorted(files, key=lambda file: -members[file["sha256"]].size if file["sha256"] in members else 0)
+            with ThreadPoolExecutor(threads) as pool:
+                digests = list(pool.map(fill, files))
+            for file, digest in zip(files, digests):
+                self.must_match(file, digest)
+            return sum(map(os.path.getsize, self.archives()))
+        finally:
+            self.remove_archives()
+
+    def link(self, file: Dict[str, Any]) -> None:
+        """Stage a symbolic link."""
+        dest = Path(file["dest"])
+        self.make_directories(dest.parent)
+        self.staged[file["dest"]] = dest.with_name(f".{dest.name}.{os.getpid()}")
+        self.staged[file["dest"]].symlink_to(file["link"])
+
+    def create(self, file: Dict[str, Any]) -> Path:
+        """Create the empty file in which ``file`` is staged."""
+        dest = target_of(file)
+        self.make_directories(dest.parent)
+        descriptor, name = tempfile.mkstemp(dir=dest.parent, prefix=f".{dest.name}.")
+        os.close(descriptor)
+        self.staged[file["dest"]] = Path(name)
+        return Path(name)
+
+    def must_match(self, file: Dict[str, Any], digest: str) -> None:
+        """End unless ``digest``, that of what was staged, is the expected one."""
+        if digest != file["sha256"]:
+            self.fail(f"{target_of(file)}: SHA-256 {digest} arrived, {file['sha256']} is expected; nothing was changed")
+
+    def validate(self, changed: List[Dict[str, Any]]) -> None:
+        """Let the program in a file's ``check`` look at what is staged; a refusal leaves the old file in place."""
+        for file in changed:
+            if file.get("check"):
+                self.must_be_taken(file, self.staged[file["dest"]])
+
+    def validate_content(self, changed: List[Dict[str, Any]]) -> None:
+        """Validate in check mode: each program looks at a copy that is removed again."""
+        for file in changed:
+            if file.get("check") and "content" in file:
+                dest = Path(file["dest"])
+                beside = dest.parent if dest.parent.is_dir() else None
+                with tempfile.NamedTemporaryFile(dir=beside, prefix=f".{dest.name}.") as copy:
+                    copy.write(base64.b64decode(file["content"]))
+                    copy.flush()
+                    self.must_be_taken(file, Path(copy.name))
+
+    def must_be_taken(self, file: Dict[str, Any], path: Path) -> None:
+        """End where the program in the ``check`` of ``file`` refuses its content, which is at ``path``."""
+        argv = [*file["check"], str(path)]
+        done = run(argv, timeout=60)
+        if done.returncode in {NOT_FOUND, TIMED_OUT}:
+            self.fail(f"{file['dest']} cannot be checked, the old one stays: {done.stderr.strip()}")
+        if done.returncode != 0:
+            self.fail(f"{file['dest']} is refused by {argv[0]}, the old one stays: {done.stderr.strip()}")
+
+    def make_empty_directories(self) -> None:
+        """Create the directories that the units would make."""
+        private = self.module.params["private_directories"]
+        for directory in (*private, *self.module.params["directories"]):
+            self.make_directories(Path(directory))
+        # One that exists, such as the mount point of a disk, gets its mode back with the others in "wipe".
+        for directory in {str(Path(each)) for each in private} & {*self.made, *self.module.params["wipe"]}:
+            os.chmod(directory, 0o700)
+
+    def make_directories(self, path: Path) -> None:
+        """Make ``path`` and its parents, and name the new ones in the receipt."""
+        for directory in reversed([p for p in (path, *path.parents) if not p.exists()]):
+            self.must_lead_somewhere(directory)
+            directory.mkdir(mode=0o755)
+            self.made.append(str(directory))
+            if str(directory) in self.module.params["owners"]:
+                os.chown(str(directory), *self.owner_of(self.module.params["owners"][str(directory)]))
+
+    def must_lead_somewhere(self, path: Path) -> None:
+        """End where ``path`` is a link to nothing."""
+        if path.is_symlink() and not path.exists():
+            self.fail(
+                f"{path} is a link to {os.readlink(path)}, which does not exist; every old file is as it was. "
+                "Mount its disk, or create that directory"
+            )
+
+    def put(self, changed: List[Dict[str, Any]]) -> None:
+        """Rename all staged files into place and make that last."""
+        for file in changed:
+            remove_manifest_link(Path(file["dest"]))
+            self.staged.pop(file["dest"]).replace(target_of(file))
+        for directory in {target_of(file).parent for file in changed}:
+            descriptor = os.open(directory, os.O_RDONLY)
+            os.fsync(descriptor)
+            os.close(descriptor)
+
+
+def runs_etcd(processes: Path) -> bool:
+    """Return whether an etcd member runs on this host."""
+    for name in processes.glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if read(name / "comm") == "etcd\n":
+                return True
+    return False
+
+
+def remove_accounts(users: List[str], groups: List[str]) -> None:
+    """Remove the system users and groups that were made for the bundle."""
+    for name in users:
+        run(["userdel", name])
+    for name in groups:
+        run(["groupdel", name])
+
+
+def write_file(path: Path, mode: str, owner: Tuple[int, int], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:
+    """Write and flush ``blocks`` to ``path``, with ``mode`` and ``owner``; return their SHA-256."""
+    found, flushed = hashlib.sha256(), 0
+    with open(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb") as out:
+        for block in blocks:
+            found.update(block)
+            for start in range(0, len(block), piece):
+                out.write(block[start : start + piece])
+                if out.tell() - flushed >= piece:
+                    flushed = out.tell()
+                    os.fdatasync(out.fileno())
+        os.fchmod(out.fileno(), int(mode, 8))
+        os.fchown(out.fileno(), *owner)
+        out.flush()
+        os.fsync(out.fileno())
+    return found.hexdigest()
+
+
+def blocks_of(path: Path) -> Iterator[bytes]:
+    """Yield the blocks of a file."""
+    with path.open("rb") as source:
+        yield from iter(lambda: source.read(BLOCK), b"")
+
+
+def remove_manifest_link(unit: Path) -> None:
+    """Delete the hard link that a unit of an earlier release makes to itself: the new unit would leave it behind."""
+    link = Path("/etc/kubernetes/manifests", unit.stem + ".manifest")
+    with contextlib.suppress(OSError):
+        if unit.suffix == ".service" and link.samefile(unit):
+            link.unlink()

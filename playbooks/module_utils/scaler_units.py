@@ -1,0 +1,104 @@
+"""Read the state of systemd units, and start, reload and stop them."""
+
+import time
+from subprocess import CompletedProcess
+from typing import Any, Callable, Dict, List, NoReturn, Set, Tuple
+
+from scaler_module import run
+from scaler_pods import remove_containers, remove_docker_containers
+
+STARTING = ("--property=Job", "--property=ActiveState", "--property=SubState")
+
+
+def systemctl(*argv: str) -> CompletedProcess:
+    """Run systemctl; the caller looks at the result."""
+    return run(["systemctl", *argv])
+
+
+def act(verb: str, name: str, seconds: float) -> str:
+    """Start or reload a unit, for ``seconds`` if any; return why it did not, nothing where it did or is still at it."""
+    done = systemctl(verb, *(["--no-block"] if seconds else []), name)
+    if done.returncode != 0:
+        return done.stderr.strip() or f"exit status {done.returncode}"
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        shown = dict(line.split("=", 1) for line in systemctl("show", *STARTING, name).stdout.splitlines())
+        # A unit without a job is active or has failed, though systemd may start it again by itself.
+        if shown.get("Job", "0") in {"", "0"}:
+            return "" if shown["ActiveState"] == "active" else f"it is {shown['ActiveState']} ({shown['SubState']})"
+        time.sleep(0.1)
+    return ""
+
+
+def states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
+    """Return, by one question, of each unit whether it is active and whether it is enabled."""
+    names = [unit["name"] for unit in units]
+    shown = systemctl("show", "--property=ActiveState", "--property=UnitFileState", *names).stdout if names else ""
+    blocks = [dict(line.split("=", 1) for line in block.splitlines()) for block in shown.strip().split("\n\n")]
+    return {
+        name: (block.get("ActiveState") == "active", block.get("UnitFileState") == "enabled")
+        for name, block in zip(names, blocks)
+    }
+
+
+def units_differ(units: List[Dict[str, Any]], running: List[Dict[str, Any]]) -> bool:
+    """Tell, for check mode, whether a unit would be started or enabled."""
+    now = states(units)
+    started = any(not now[u["name"]][0] for u in running if u.get("state", "started") == "started")
+    return started or any(not now[u["name"]][1] for u in running if u.get("enabled", True))
+
+
+def run_units(
+    units: List[Dict[str, Any]],
+    running: List[Dict[str, Any]],
+    restart: Set[str],
+    changed: List[str],
+    fail: Callable[..., NoReturn],
+) -> List[str]:
+    """Reload systemd if need be, then enable and start (or restart) the units in order; return those acted on."""
+    if any("/systemd/" in name for name in changed):
+        systemctl("daemon-reload")
+    acted = []
+    now = states(units)
+    names = [unit["name"] for unit in running if unit.get("enabled", True)]
+    if not all(now[name][1] for name in names):
+        done = systemctl("enable", "--no-reload", *names)
+        if done.returncode != 0:
+            fail(f"units cannot be enabled: {done.stderr.strip()}")
+        acted += names
+    for unit in running:
+        name = unit["name"]
+        active = now[name][0]
+        if unit.get("state", "started") == "placed" or (active and name not in restart):
+            continue
+        # Only a restart applies a changed unit file. A unit that is still starting is not interrupted.
+        reload = unit.get("reload") and f"/etc/systemd/system/{name}" not in changed
+        verb = "start" if name not in restart else "reload" if active and reload else "restart"
+        acted.append(name)
+        why = act(verb, name, float(unit.get("start_seconds", 0)))
+        if why and not unit.get("may_fail"):
+            fail(f"{name} does not start: {why}", log=log_of(name))
+    return acted
+
+
+def stop(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:
+    """Stop the units, the last one first, and the pods' containers once no kubelet starts them; return those."""
+    names = [unit["name"] for unit in reversed(units)]
+    containers = set()
+    if not names:
+        return containers
+    if pods:
+        # Docker may require flanneld, and would stop with it.
+        runtime = [name for name in names if name.startswith(("containerd", "docker", "flannel"))]
+        systemctl("stop", *[name for name in names if name not in runtime])
+        containers = remove_containers()
+        if any(name.startswith("docker") for name in runtime):
+            containers |= remove_docker_containers()
+    systemctl("stop", *names)
+    systemctl("disable", "--no-reload", *[unit["name"] for unit in units if not unit["enabled"]])
+    return containers
+
+
+def log_of(unit: str) -> str:
+    """Return the end of the unit's log."""
+    return run(["journalctl", "-u", unit, "-n", "300", "--no-pager", "-o", "cat"]).stdout
