@@ -17,8 +17,8 @@ description:
   - With O(state=cached) nothing is put in place. The binaries among O(files) are kept in C(/var/cache/scaler), each by
     its SHA-256, for a later O(state=present) that then need not be sent them; nothing else stays there.
   - With O(state=sent) the action plugin only sends the binaries, for a later O(state=present) with O(sent).
-  - What changes the host goes on when the connection is lost. It is a unit of its own, one at a time on a host; who
-    asks for the same O(operation) again gets its result.
+  - A change continues when the connection is lost. It runs in its own unit, one at a time on a host. A second
+    request with the same O(operation) returns the stored result.
 options:
   files: {description: Files, type: list, elements: dict, default: []}
   units: {description: 'Units in the order in which they start ({name}). A start is waited for, with {start_seconds} for
@@ -32,7 +32,7 @@ options:
   sent: {description: 'Directory that may have an archive that was sent ahead; with present it is used, and removed',
          type: str}
   receipt: {description: Where the receipt is kept, type: str, default: /var/lib/scaler/receipt.json}
-  claim: {description: Whose bundle this is; with absent what is another's stays, type: dict, default: {}}
+  claim: {description: The cluster and node that own the bundle; absent refuses other owners, type: dict, default: {}}
   wipe: {description: 'Directories that the units fill. With present their state is recorded, with absent what was added
          since is unmounted and removed', type: list, elements: str, default: []}
   keep: {description: 'With absent, those of O(wipe) that stay as they are', type: list, elements: str, default: []}
@@ -92,16 +92,24 @@ import scaler_zstd
 from scaler_digests import KNOWN, digest_of
 from scaler_directories import empty, restore_owners, state_of
 from scaler_edits import Written, is_text
-from scaler_files import as_edited, diff, differs, owner_of
+from scaler_files import diff, differs, owner_of, with_manual_edits
 from scaler_kernel import record_kernel, restore_kernel
 from scaler_module import Module, remove, run
 from scaler_networks import remove_networks
 from scaler_operation import Operation
 from scaler_pods import end_pods, mounts_below, unmount
-from scaler_receipts import kept_name, must_be_ours, put_back, read_receipt, record_files, record_units, write_receipt
+from scaler_receipts import (
+    check_claim,
+    kept_name,
+    read_receipt,
+    record_files,
+    record_units,
+    restore_files,
+    write_receipt,
+)
 from scaler_rules import remove_chains
 from scaler_staging import Staging, remove_accounts
-from scaler_units import run_units, stop, systemctl, units_differ
+from scaler_units import run_units, stop_units, systemctl, units_differ
 
 CACHE = Path("/var/cache/scaler")
 PYTHON = "/usr/bin/python3"
@@ -112,7 +120,7 @@ PROCESSES = Path("/proc")
 
 
 def in_cache(digest: str) -> bool:
-    """Tell whether this host has what that SHA-256 says, by its very bytes."""
+    """Return whether the cache has a file whose content has the SHA-256 ``digest``."""
     return digest_of(CACHE / digest) == digest
 
 
@@ -125,7 +133,7 @@ def with_own_python(file: Dict[str, Any]) -> Dict[str, Any]:
 
 
 class Bundle(Staging):
-    """One run of the module."""
+    """The order of the work for each state: present, cached and absent."""
 
     def __init__(self, module: Module, operation: Operation) -> None:
         super().__init__(module, CACHE, PROCESSES, owner_of)
@@ -145,17 +153,17 @@ class Bundle(Staging):
     def present(self) -> None:
         """Bring every file and unit to the wanted state."""
         written = Written(self.receipt.parent)
-        self.must_be_decided(written)
-        changed = [file for file in (as_edited(each, written) for each in self.files) if differs(file)]
+        self.report_undecided_edits(written)
+        changed = [file for file in (with_manual_edits(each, written) for each in self.files) if differs(file)]
         binaries = {file["sha256"] for file in changed if "content" not in file}
-        self.here = {digest for digest in binaries if in_cache(digest)}
-        missing = self.missing(binaries)
+        self.local_digests = {digest for digest in binaries if in_cache(digest)}
+        missing = self.missing_digests(binaries)
         names = [file["dest"] for file in changed]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
         if self.module.diff:
             answer["diff"] = [diff(file) for file in changed]
         if self.module.check_mode:
-            self.validate_content(changed)
+            self.validate_in_check_mode(changed)
             self.module.exit_json(changed=bool(changed) or units_differ(self.units, self.running), **answer)
         if missing:
             self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
@@ -164,31 +172,31 @@ class Bundle(Staging):
             self.remove_archives()
         else:
             for directory in self.module.params["wipe"]:
-                self.must_lead_somewhere(Path(directory))
+                self.refuse_dangling_link(Path(directory))
             # Read the state now. Later the directories have files of the units.
-            before = {} if self.receipt.exists() else self.state()
-            self.make_users()
+            before = {} if self.receipt.exists() else self.read_host_state()
+            self.create_accounts()
             answer["payload_bytes"] = self.stage(changed)
             self.validate(changed)
             self.make_empty_directories()
             self.keep_copies(changed, written)
-            self.remember(changed, before)
-            self.put(changed)
+            self.update_receipt(changed, before)
+            self.rename_into_place(changed)
         written.record(self.files, names)
         restart = {unit for file in changed for unit in file["units"]}
         started = run_units(self.units, self.running, restart, names, self.fail)
         answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
 
-    def must_be_decided(self, written: Written) -> None:
-        """End with the files that were changed by hand, unless each one's ``edit`` is about its present content."""
+    def report_undecided_edits(self, written: Written) -> None:
+        """Exit and report the manually edited files that have no ``edit`` decision for their current content."""
         edits = [(file, written.edit_of(file)) for file in self.files]
         undecided = [edit for file, edit in edits if edit and edit["found"] != file.get("edit", {}).get("found")]
         if undecided:
             self.module.exit_json(changed=False, edits=undecided)
 
     def keep_copies(self, changed: List[Dict[str, Any]], written: Written) -> None:
-        """Copy the files that were changed by hand, and name those that somebody else wrote before scaler came."""
+        """Back up manually edited files, and add a notice for each replaced text file that scaler did not write."""
         try:
             for file in changed:
                 path = Path(file["dest"])
@@ -203,7 +211,7 @@ class Bundle(Staging):
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
 
-    def state(self) -> Dict[str, Any]:
+    def read_host_state(self) -> Dict[str, Any]:
         """Return the state of the directories that the units, and the pods, will fill, and of the kernel."""
         by_units, by_pods = self.module.params["wipe"], self.module.params["filled_by_pods"]
         state = {**state_of([*by_units, *by_pods]), "wipe": by_units, "filled_by_pods": by_pods}
@@ -212,10 +220,10 @@ class Bundle(Staging):
             state["kernel"] = record_kernel(base64.b64decode(each).decode(errors="replace") for each in contents)
         return state
 
-    def remember(self, changed: List[Dict[str, Any]], before: Dict[str, Any]) -> None:
-        """Write the receipt before anything is replaced: what was there, and whose bundle this is."""
+    def update_receipt(self, changed: List[Dict[str, Any]], before: Dict[str, Any]) -> None:
+        """Record the host's previous state and the bundle's claim in the receipt, before any file is replaced."""
         receipt = read_receipt(self.receipt) or {"files": {}, "units": [], "directories": [], "before": before}
-        receipt["directories"] += self.made
+        receipt["directories"] += self.new_directories
         receipt["users"] = [*receipt.get("users", ()), *self.new_users]
         if self.new_groups:
             receipt["groups"] = [*receipt.get("groups", ()), *self.new_groups]
@@ -228,13 +236,13 @@ class Bundle(Staging):
     # -- cached -------------------------------------------------------------------------------------------------
 
     def cached(self) -> None:
-        """Keep every binary of the bundle in the host's cache, and nothing that no bundle has any more."""
+        """Store the bundle's binaries in the host's cache, and delete all other files there."""
         wanted = {file["sha256"]: Path(file["dest"]) for file in self.files if "content" not in file}
         lacking = [digest for digest in wanted if not in_cache(digest)]
         old = sorted(path for path in CACHE.iterdir() if path.name not in wanted) if CACHE.is_dir() else []
         # Files that a worker already has in place need not be sent for the cache.
-        self.here = {digest for digest in lacking if digest_of(wanted[digest]) == digest}
-        missing = self.missing(lacking)
+        self.local_digests = {digest for digest in lacking if digest_of(wanted[digest]) == digest}
+        missing = self.missing_digests(lacking)
         changed = bool(lacking or old)
         names = [str(wanted[digest]) for digest in lacking] + [str(path) for path in old]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
@@ -243,18 +251,18 @@ class Bundle(Staging):
         if missing or not changed:
             self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
         self.operation.outlive()
-        answer["payload_bytes"] = self.fill({digest: wanted[digest] for digest in lacking})
+        answer["payload_bytes"] = self.fill_cache({digest: wanted[digest] for digest in lacking})
         for path in old:
             path.unlink()
         self.module.exit_json(changed=True, **answer)
 
-    def fill(self, lacking: Dict[str, Path]) -> int:
-        """Put each of ``lacking`` into the cache, whole or not at all; return the archive's size in bytes."""
+    def fill_cache(self, lacking: Dict[str, Path]) -> int:
+        """Add each binary in ``lacking`` to the cache atomically; return the size of the archives in bytes."""
         common = {"mode": "0644", "owner": "root", "group": "root"}
         entries = [{"dest": str(CACHE / digest), "sha256": digest, **common} for digest in lacking]
         try:
             size = self.stage_binaries(entries, lacking)
-            self.put(entries)
+            self.rename_into_place(entries)
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); the cache is as it was")
         return size
@@ -262,12 +270,12 @@ class Bundle(Staging):
     # -- absent -------------------------------------------------------------------------------------------------
 
     def absent(self) -> None:
-        """Stop the units, end the pods, put back what the receipt names, wipe the directories given."""
+        """Stop the units, terminate the pods, reset their directories, and restore the files in the receipt."""
         receipt = read_receipt(self.receipt)
         if receipt is None:
             self.module.exit_json(changed=False, changed_files=[])
             return
-        must_be_ours(self.module, receipt.get("claim", {}))
+        check_claim(self.module, receipt.get("claim", {}))
         files: Dict[str, Optional[str]] = receipt["files"]
         if self.module.check_mode:
             self.module.exit_json(changed=True, changed_files=sorted(files))
@@ -277,7 +285,7 @@ class Bundle(Staging):
         units = [unit["name"] for unit in receipt["units"]]
         beside = [os.path.dirname(name) for name in files if name.endswith(("/ctr", "/docker"))]
         os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
-        containers = stop(receipt["units"], pods=self.module.params["pods"])
+        containers = stop_units(receipt["units"], pods=self.module.params["pods"])
         for command in self.module.params["before"]:
             # Continue after an error: the next preflight finds what a command has left.
             run([sys.executable if word == PYTHON else word for word in command], timeout=60)
@@ -290,13 +298,13 @@ class Bundle(Staging):
         remove(KNOWN)
         before = receipt.get("before", {"paths": {}, "mounts": []})
         stays += restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
-        # Receipts of older versions do not have the state of these.
+        # Receipts of older versions do not have the state of the directories that pods fill.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
         for directory in dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known)):
             if directory not in self.module.params["keep"]:
                 self.wipe(directory, before)
         restore_owners(before["paths"])
-        put_back(files, self.kept, receipt["directories"])
+        restore_files(files, self.kept, receipt["directories"])
         systemctl("daemon-reload")
         systemctl("reset-failed", *units)
         for unit in receipt["units"]:
@@ -311,7 +319,7 @@ class Bundle(Staging):
         self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices, stays=stays)
 
     def wipe(self, directory: str, before: Dict[str, Any]) -> None:
-        """Reset ``directory`` to its state ``before``; end where something cannot be unmounted there."""
+        """Reset ``directory`` to its state ``before``; fail if a mount below it cannot be unmounted."""
         mounted = wipe(Path(directory), before["paths"], before["mounts"])
         if mounted:
             why = (
@@ -321,7 +329,7 @@ class Bundle(Staging):
 
 
 def remove_docker_bridge(files: Dict[str, Optional[str]]) -> List[str]:
-    """Remove docker0 if Docker came with the receipt's ``files``; return what stays of that Docker."""
+    """Remove docker0 if the bundle installed Docker; return descriptions of Docker's leftovers."""
     if not any(name.endswith("/dockerd") and not kept for name, kept in files.items()):
         return []
     run(["ip", "link", "delete", "docker0"])
@@ -331,8 +339,8 @@ def remove_docker_bridge(files: Dict[str, Optional[str]]) -> List[str]:
 def wipe(given: Path, paths: Collection[str] = (), mounts: Collection[str] = ()) -> List[str]:
     """Unmount and remove what is in the directory ``given``, and the directory itself; ``paths`` and ``mounts`` stay.
 
-    Return what cannot be unmounted: then nothing was removed. A link is followed once, at the top, and stays with its
-    target, as a mount point does. No other file system is entered, so that nothing is ever removed through a mount.
+    Return mounts that cannot be unmounted; then nothing is removed. A link is followed once, at the top, and stays with
+    its target, as a mount point does. No other file system is entered, so that nothing is ever removed through a mount.
     """
     path = given.resolve()
     unmount(mount for mount in mounts_below(path) if mount not in mounts)

@@ -11,7 +11,7 @@ PACKED_BLOCK = 1 << 16
 
 
 class Member(NamedTuple):
-    """Where a compressed file is in an archive."""
+    """The position of a compressed file in an archive."""
 
     archive: str
     offset: int
@@ -32,8 +32,8 @@ def members_of(archives: List[str]) -> Dict[str, Member]:
     }
 
 
-def unpacked(member: Member) -> Iterator[bytes]:
-    """Yield the content of ``member``; where it is damaged, what comes before."""
+def unpack(member: Member) -> Iterator[bytes]:
+    """Yield the decompressed blocks of ``member``, up to the first damaged block."""
     with open(member.archive, "rb") as source, contextlib.suppress(zlib.error):
         source.seek(member.offset)
         if member.zstd:

@@ -10,7 +10,7 @@ from scaler_pods import mounts_below
 
 
 def state_of(directories: List[str]) -> Dict[str, Any]:
-    """Return mode and owner of each path in ``directories``, and what is mounted below them."""
+    """Return mode and owner of each path in ``directories``, and the mount points below them."""
     tops = [Path(directory).resolve() for directory in directories if Path(directory).is_dir()]
     paths = {}
     for top in tops:
@@ -33,7 +33,7 @@ def restore_owners(paths: Dict[str, List[int]]) -> None:
 
 
 def empty(path: Path, device: int, paths: Collection[str] = ()) -> None:
-    """Remove what is in ``path`` on the file system ``device``, and nothing of another one; ``paths`` stay."""
+    """Remove the contents of ``path`` except ``paths``; skip new directories that are not on ``device``."""
     with contextlib.suppress(OSError):
         for entry in os.scandir(path):
             with contextlib.suppress(OSError):

@@ -13,7 +13,7 @@ from scaler_edits import Written, is_plain
 
 
 def owner_of(file: Dict[str, Any]) -> Tuple[int, int]:
-    """Return the user's and the group's number of ``file``."""
+    """Return the UID and the GID for ``file``."""
     return file.get("ids") or (pwd.getpwnam(file["owner"]).pw_uid, grp.getgrnam(file["group"]).gr_gid)
 
 
@@ -22,8 +22,8 @@ def target_of(file: Dict[str, Any]) -> Path:
     return Path(file.get("target", file["dest"]))
 
 
-def as_edited(file: Dict[str, Any], written: Written) -> Dict[str, Any]:
-    """Return ``file`` as it is placed: with what was changed by hand, also a stricter mode or a link in its place."""
+def with_manual_edits(file: Dict[str, Any], written: Written) -> Dict[str, Any]:
+    """Return ``file`` with the manual changes that are kept: content, a stricter mode, or a symlink at its path."""
     path, edit = Path(file["dest"]), file.get("edit", {})
     if edit.get("keep"):
         return {**file, "keep": True}
@@ -38,7 +38,7 @@ def as_edited(file: Dict[str, Any], written: Written) -> Dict[str, Any]:
 
 
 def differs(file: Dict[str, Any]) -> bool:
-    """Tell whether ``file`` is not what it should be: content, mode or owner."""
+    """Return whether the file on the host differs from ``file`` in content, mode or owner."""
     path = Path(file["dest"])
     if file.get("keep") and path.exists():
         return False
@@ -55,7 +55,7 @@ def differs(file: Dict[str, Any]) -> bool:
 
 
 def diff(file: Dict[str, Any]) -> Dict[str, str]:
-    """Return the difference for --diff; of a secret and of a binary only that there is one."""
+    """Return the entry for --diff, which never shows the content of a secret or a binary."""
     dest = file["dest"]
     if "link" in file:
         return {"prepared": f"{dest}: will become a link to {file['link']}\n"}

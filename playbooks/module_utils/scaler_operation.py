@@ -16,7 +16,7 @@ SCOPE_SECONDS = 5.0
 
 
 class Operation:
-    """One change of this host: the only one that runs, done once, and done to its end if nobody waits for it."""
+    """One change of this host: it holds the host's lock, runs once, and finishes even without a connection."""
 
     def __init__(self, module: Module, directory: Path, wait_seconds: float) -> None:
         self.module = module
@@ -29,10 +29,10 @@ class Operation:
         self.lock = -1
 
     def begin(self) -> None:
-        """Wait until no other operation runs on this host; one that was done already ends here with its result."""
+        """Wait for the host's lock; if this operation has already run, exit with its stored result."""
         self.directory.mkdir(mode=0o700, exist_ok=True)
         self.lock = os.open(self.directory, os.O_RDONLY | os.O_DIRECTORY)
-        signal.signal(signal.SIGALRM, self.too_long)
+        signal.signal(signal.SIGALRM, self.fail_on_timeout)
         signal.alarm(round(scaled(self.wait_seconds)))
         fcntl.flock(self.lock, fcntl.LOCK_EX)
         signal.alarm(0)
@@ -41,17 +41,17 @@ class Operation:
             if left != self.result:
                 left.unlink()
         if self.result.exists():
-            self.tell(self.result.read_text())
+            self.exit_with_result(self.result.read_text())
 
-    def too_long(self, *_: object) -> NoReturn:
-        """End: another operation does not."""
+    def fail_on_timeout(self, *_: object) -> NoReturn:
+        """Fail because another operation has held the lock for too long."""
         self.module.fail_json(
             msg=f"another operation of scaler runs on this host for more than {limit_text(self.wait_seconds)}"
         )
         raise SystemExit(1)
 
     def outlive(self) -> None:
-        """Go on in a process that does not end with the connection; the one that came only waits for it and tells."""
+        """Continue in a child process that survives the connection; the parent waits and prints the child's result."""
         # Open the file before the fork: once the lock is free, another operation may remove it.
         partial = os.open(self.result.with_suffix(".new"), os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
         child = os.fork()
@@ -67,7 +67,7 @@ class Operation:
             # complete.
             if not text.endswith("}\n"):
                 self.module.fail_json(msg="the change of this host was killed before its end")
-            self.tell(text)
+            self.exit_with_result(text)
         self.detached = True
         os.setsid()
         nowhere = os.open(os.devnull, os.O_RDWR)
@@ -77,7 +77,7 @@ class Operation:
         self.leave_the_session()
 
     def leave_the_session(self) -> None:
-        """Become a unit: a login's own processes may be ended with it."""
+        """Move this process into its own scope unit: systemd may kill the processes of a login when it ends."""
         if not Path("/run/systemd/system").exists():
             return
         unit, own = f"scaler-{self.name}.scope", str(os.getpid())
@@ -101,7 +101,7 @@ class Operation:
             self.module.warn(f"this change has no unit of its own and may end with the connection: {why}")
 
     def end(self, error: BaseException) -> NoReturn:
-        """Put the result, whole, where it is looked for, and end the process that outlives."""
+        """Store the result atomically, and exit the child process."""
         try:
             if not isinstance(error, SystemExit):
                 self.module.fail_json(msg=f"internal error: {error!r}", exception=traceback.format_exc())
@@ -114,13 +114,13 @@ class Operation:
             os._exit(0)
 
     def end_the_unit(self) -> None:
-        """Have systemd forget the unit: in a container with cgroup v1 it is not notified that the cgroup is empty."""
+        """Stop the scope unit: in a container with cgroup v1, systemd is not notified that the cgroup is empty."""
         if self.unit:
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
             systemctl("stop", "--no-block", self.unit)
 
-    def tell(self, text: str) -> NoReturn:
-        """Tell Ansible what the operation came to; the result stays until it is known to have arrived."""
+    def exit_with_result(self, text: str) -> NoReturn:
+        """Print the result for Ansible, and exit; the result's file stays in case the connection is lost."""
         sys.stdout.write(text)
         sys.stdout.flush()
         raise SystemExit(0)

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any, Dict, List, Optional
 
 from scaler_module import Module, remove
-from scaler_units import states
+from scaler_units import unit_states
 
 
 def read_receipt(path: Path) -> Optional[Dict[str, Any]]:
-    """Return what an earlier run left, None where there was none."""
+    """Return the receipt at ``path``, or None if it is missing or not valid JSON."""
     try:
         receipt: Dict[str, Any] = json.loads(path.read_text())
     except (FileNotFoundError, ValueError):
@@ -22,10 +22,12 @@ def read_receipt(path: Path) -> Optional[Dict[str, Any]]:
     return receipt
 
 
-def must_be_ours(module: Module, claim: Dict[str, Any]) -> None:
-    """End where the host is another's than is said."""
-    said = module.params["claim"]
-    other = [key for key in ("cluster", "node") if said.get(key) and claim.get(key, said[key]) != said[key]]
+def check_claim(module: Module, claim: Dict[str, Any]) -> None:
+    """Fail if the receipt's ``claim`` names another cluster or node than the request does."""
+    requested = module.params["claim"]
+    other = [
+        key for key in ("cluster", "node") if requested.get(key) and claim.get(key, requested[key]) != requested[key]
+    ]
     if other:
         whose = f"node {claim.get('node')} of cluster {claim.get('cluster')}"
         module.fail_json(msg=f"this host is {whose}; nothing was changed")
@@ -48,7 +50,7 @@ def record_files(receipt: Dict[str, Any], changed: List[Dict[str, Any]], kept: P
 def record_units(receipt: Dict[str, Any], units: List[Dict[str, Any]]) -> None:
     """Add new units to ``receipt``, each with its current state."""
     known = [unit["name"] for unit in receipt["units"]]
-    now = states(units)
+    now = unit_states(units)
     for unit in units:
         if unit["name"] not in known:
             active, enabled = now[unit["name"]]
@@ -71,8 +73,8 @@ def kept_name(dest: str) -> str:
     return hashlib.sha256(dest.encode()).hexdigest()
 
 
-def put_back(files: Dict[str, Optional[str]], kept: Path, directories: List[str]) -> None:
-    """Give each file its former content out of ``kept``, or remove it; then the directories made for them."""
+def restore_files(files: Dict[str, Optional[str]], kept: Path, directories: List[str]) -> None:
+    """Restore replaced files from the directory ``kept``; remove new files, and the ``directories`` that are empty."""
     for name, before in files.items():
         path = Path(name)
         if before is None:
@@ -88,7 +90,7 @@ def put_back(files: Dict[str, Optional[str]], kept: Path, directories: List[str]
 
 
 def copy(source: Path, target: Path) -> None:
-    """Make ``target`` what ``source`` is: the same link, or a file with its content, owner, mode and times."""
+    """Copy a symlink as a symlink, and a file with its owner, mode and times."""
     if source.is_symlink():
         remove(target)
         target.symlink_to(os.readlink(source))

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Callable, Dict, Iterable, Iterator, List, NoReturn, Set, Tuple
 
-from scaler_archives import members_of, unpacked
+from scaler_archives import members_of, unpack
 from scaler_digests import BLOCK
 from scaler_files import target_of
 from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
@@ -36,17 +36,17 @@ class Staging:
         self.owner_of = owner_of
         self.staged: Dict[str, Path] = {}
         # Digests of the binaries that are on this host already and need not be sent.
-        self.here: Set[str] = set()
-        self.made: List[str] = []
+        self.local_digests: Set[str] = set()
+        self.new_directories: List[str] = []
         self.new_users: List[str] = []
         self.new_groups: List[str] = []
         self.notices: List[str] = []
 
     def fail(self, message: str, **more: object) -> NoReturn:
-        """End with ``message``; what was staged is removed, so every old file is intact."""
+        """Remove the staged files with their new directories and accounts, and fail with ``message``."""
         for temporary in self.staged.values():
             remove(temporary)
-        for directory in reversed(self.made):
+        for directory in reversed(self.new_directories):
             with contextlib.suppress(OSError):
                 Path(directory).rmdir()
         if self.staged:
@@ -57,7 +57,7 @@ class Staging:
     def archives(self) -> List[str]:
         """Return the archives on this host that may have binaries of this bundle."""
         sent = self.module.params["sent"]
-        # One that was sent ahead is not flushed, so it counts only until the next boot.
+        # An archive that was sent ahead is not flushed, so it counts only until the next boot.
         paths = [self.module.params["payload"], sent and os.path.join(sent, f"{read(BOOT_ID).strip()}.tar")]
         return [path for path in paths if path and os.path.exists(path)]
 
@@ -68,14 +68,14 @@ class Staging:
         if self.module.params["sent"]:
             shutil.rmtree(self.module.params["sent"], ignore_errors=True)
 
-    def missing(self, digests: Iterable[str]) -> List[str]:
-        """Return those of ``digests`` that the controller has to send."""
+    def missing_digests(self, digests: Iterable[str]) -> List[str]:
+        """Return the ``digests`` of the binaries that the controller has to send."""
         if self.module.params["payload"]:
             return []
-        return sorted(set(digests) - self.here - set(members_of(self.archives())))
+        return sorted(set(digests) - self.local_digests - set(members_of(self.archives())))
 
-    def make_users(self) -> None:
-        """Make the system groups and users that files and units name."""
+    def create_accounts(self) -> None:
+        """Create the missing system groups and users."""
         for name in self.module.params["groups"]:
             try:
                 grp.getgrnam(name)
@@ -100,49 +100,51 @@ class Staging:
         try:
             for file in changed:
                 if "link" in file:
-                    self.link(file)
+                    self.stage_link(file)
                 elif "content" in file:
                     content = base64.b64decode(file["content"])
-                    self.must_match(file, write_file(self.create(file), file["mode"], self.owner_of(file), [content]))
+                    self.check_digest(
+                        file, write_file(self.create_staged_file(file), file["mode"], self.owner_of(file), [content])
+                    )
             return self.stage_binaries([file for file in changed if file["dest"] not in self.staged], {})
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
 
     def stage_binaries(self, files: List[Dict[str, Any]], installed: Dict[str, Path]) -> int:
-        """Stage ``files`` in parallel, out of the cache, the ``installed`` files or the archives; return their size."""
+        """Stage ``files`` in parallel from the cache, ``installed`` files or archives; return the archives' size."""
         try:
             members = members_of(self.archives())
-            lacking = [file["dest"] for file in files if file["sha256"] not in {*self.here, *members}]
+            lacking = [file["dest"] for file in files if file["sha256"] not in {*self.local_digests, *members}]
             if lacking:
                 self.fail(f"the archive lacks {', '.join(lacking)}")
             threads, piece = (1, FLUSH_BYTES_BESIDE_ETCD) if runs_etcd(self.processes) else (THREADS, FLUSH_BYTES)
 
             def fill(file: Dict[str, Any]) -> str:
                 digest = file["sha256"]
-                here = digest in self.here
-                blocks = blocks_of(installed.get(digest, self.cache / digest)) if here else unpacked(members[digest])
+                local = digest in self.local_digests
+                blocks = blocks_of(installed.get(digest, self.cache / digest)) if local else unpack(members[digest])
                 return write_file(self.staged[file["dest"]], file["mode"], self.owner_of(file), blocks, piece)
 
             for file in files:
-                self.create(file)
+                self.create_staged_file(file)
             # The largest first, so that all threads end at about the same time.
             files = sorted(files, key=lambda file: -members[file["sha256"]].size if file["sha256"] in members else 0)
             with ThreadPoolExecutor(threads) as pool:
                 digests = list(pool.map(fill, files))
             for file, digest in zip(files, digests):
-                self.must_match(file, digest)
+                self.check_digest(file, digest)
             return sum(map(os.path.getsize, self.archives()))
         finally:
             self.remove_archives()
 
-    def link(self, file: Dict[str, Any]) -> None:
+    def stage_link(self, file: Dict[str, Any]) -> None:
         """Stage a symbolic link."""
         dest = Path(file["dest"])
         self.make_directories(dest.parent)
         self.staged[file["dest"]] = dest.with_name(f".{dest.name}.{os.getpid()}")
         self.staged[file["dest"]].symlink_to(file["link"])
 
-    def create(self, file: Dict[str, Any]) -> Path:
+    def create_staged_file(self, file: Dict[str, Any]) -> Path:
         """Create the empty file in which ``file`` is staged."""
         dest = target_of(file)
         self.make_directories(dest.parent)
@@ -151,19 +153,19 @@ class Staging:
         self.staged[file["dest"]] = Path(name)
         return Path(name)
 
-    def must_match(self, file: Dict[str, Any], digest: str) -> None:
-        """End unless ``digest``, that of what was staged, is the expected one."""
+    def check_digest(self, file: Dict[str, Any], digest: str) -> None:
+        """Fail unless the ``digest`` of the staged file is the expected SHA-256."""
         if digest != file["sha256"]:
             self.fail(f"{target_of(file)}: SHA-256 {digest} arrived, {file['sha256']} is expected; nothing was changed")
 
     def validate(self, changed: List[Dict[str, Any]]) -> None:
-        """Let the program in a file's ``check`` look at what is staged; a refusal leaves the old file in place."""
+        """Run each file's ``check`` command on the staged file."""
         for file in changed:
             if file.get("check"):
-                self.must_be_taken(file, self.staged[file["dest"]])
+                self.run_check(file, self.staged[file["dest"]])
 
-    def validate_content(self, changed: List[Dict[str, Any]]) -> None:
-        """Validate in check mode: each program looks at a copy that is removed again."""
+    def validate_in_check_mode(self, changed: List[Dict[str, Any]]) -> None:
+        """Run each file's ``check`` command on a temporary copy of the new content."""
         for file in changed:
             if file.get("check") and "content" in file:
                 dest = Path(file["dest"])
@@ -171,10 +173,10 @@ class Staging:
                 with tempfile.NamedTemporaryFile(dir=beside, prefix=f".{dest.name}.") as copy:
                     copy.write(base64.b64decode(file["content"]))
                     copy.flush()
-                    self.must_be_taken(file, Path(copy.name))
+                    self.run_check(file, Path(copy.name))
 
-    def must_be_taken(self, file: Dict[str, Any], path: Path) -> None:
-        """End where the program in the ``check`` of ``file`` refuses its content, which is at ``path``."""
+    def run_check(self, file: Dict[str, Any], path: Path) -> None:
+        """Fail if the ``check`` command of ``file`` rejects the content at ``path``."""
         argv = [*file["check"], str(path)]
         done = run(argv, timeout=60)
         if done.returncode in {NOT_FOUND, TIMED_OUT}:
@@ -187,29 +189,29 @@ class Staging:
         private = self.module.params["private_directories"]
         for directory in (*private, *self.module.params["directories"]):
             self.make_directories(Path(directory))
-        # One that exists, such as the mount point of a disk, gets its mode back with the others in "wipe".
-        for directory in {str(Path(each)) for each in private} & {*self.made, *self.module.params["wipe"]}:
+        # An existing directory, such as a mount point, is changed only if "wipe" restores its mode later.
+        for directory in {str(Path(each)) for each in private} & {*self.new_directories, *self.module.params["wipe"]}:
             os.chmod(directory, 0o700)
 
     def make_directories(self, path: Path) -> None:
-        """Make ``path`` and its parents, and name the new ones in the receipt."""
+        """Create ``path`` and its parents, and record the new directories for the receipt."""
         for directory in reversed([p for p in (path, *path.parents) if not p.exists()]):
-            self.must_lead_somewhere(directory)
+            self.refuse_dangling_link(directory)
             directory.mkdir(mode=0o755)
-            self.made.append(str(directory))
+            self.new_directories.append(str(directory))
             if str(directory) in self.module.params["owners"]:
                 os.chown(str(directory), *self.owner_of(self.module.params["owners"][str(directory)]))
 
-    def must_lead_somewhere(self, path: Path) -> None:
-        """End where ``path`` is a link to nothing."""
+    def refuse_dangling_link(self, path: Path) -> None:
+        """Fail if ``path`` is a dangling symlink."""
         if path.is_symlink() and not path.exists():
             self.fail(
                 f"{path} is a link to {os.readlink(path)}, which does not exist; every old file is as it was. "
                 "Mount its disk, or create that directory"
             )
 
-    def put(self, changed: List[Dict[str, Any]]) -> None:
-        """Rename all staged files into place and make that last."""
+    def rename_into_place(self, changed: List[Dict[str, Any]]) -> None:
+        """Rename all staged files into place, and flush their directories."""
         for file in changed:
             remove_manifest_link(Path(file["dest"]))
             self.staged.pop(file["dest"]).replace(target_of(file))

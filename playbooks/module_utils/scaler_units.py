@@ -11,12 +11,15 @@ STARTING = ("--property=Job", "--property=ActiveState", "--property=SubState")
 
 
 def systemctl(*argv: str) -> CompletedProcess:
-    """Run systemctl; the caller looks at the result."""
+    """Run systemctl; the caller checks the result."""
     return run(["systemctl", *argv])
 
 
-def act(verb: str, name: str, seconds: float) -> str:
-    """Start or reload a unit, for ``seconds`` if any; return why it did not, nothing where it did or is still at it."""
+def start_unit(verb: str, name: str, seconds: float) -> str:
+    """Start, restart or reload a unit; return the reason for a failure, or an empty string.
+
+    Wait at most ``seconds``, unless that is 0. A unit that is still starting then has not failed.
+    """
     done = systemctl(verb, *(["--no-block"] if seconds else []), name)
     if done.returncode != 0:
         return done.stderr.strip() or f"exit status {done.returncode}"
@@ -30,8 +33,8 @@ def act(verb: str, name: str, seconds: float) -> str:
     return ""
 
 
-def states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
-    """Return, by one question, of each unit whether it is active and whether it is enabled."""
+def unit_states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
+    """Return whether each unit is active and whether it is enabled, with one call of systemctl."""
     names = [unit["name"] for unit in units]
     shown = systemctl("show", "--property=ActiveState", "--property=UnitFileState", *names).stdout if names else ""
     blocks = [dict(line.split("=", 1) for line in block.splitlines()) for block in shown.strip().split("\n\n")]
@@ -42,8 +45,8 @@ def states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
 
 
 def units_differ(units: List[Dict[str, Any]], running: List[Dict[str, Any]]) -> bool:
-    """Tell, for check mode, whether a unit would be started or enabled."""
-    now = states(units)
+    """Return, for check mode, whether a unit would be started or enabled."""
+    now = unit_states(units)
     started = any(not now[u["name"]][0] for u in running if u.get("state", "started") == "started")
     return started or any(not now[u["name"]][1] for u in running if u.get("enabled", True))
 
@@ -55,11 +58,11 @@ def run_units(
     changed: List[str],
     fail: Callable[..., NoReturn],
 ) -> List[str]:
-    """Reload systemd if need be, then enable and start (or restart) the units in order; return those acted on."""
+    """Enable and start or restart the ``running`` units in order; return the names of the units that changed."""
     if any("/systemd/" in name for name in changed):
         systemctl("daemon-reload")
     acted = []
-    now = states(units)
+    now = unit_states(units)
     names = [unit["name"] for unit in running if unit.get("enabled", True)]
     if not all(now[name][1] for name in names):
         done = systemctl("enable", "--no-reload", *names)
@@ -75,14 +78,14 @@ def run_units(
         reload = unit.get("reload") and f"/etc/systemd/system/{name}" not in changed
         verb = "start" if name not in restart else "reload" if active and reload else "restart"
         acted.append(name)
-        why = act(verb, name, float(unit.get("start_seconds", 0)))
+        why = start_unit(verb, name, float(unit.get("start_seconds", 0)))
         if why and not unit.get("may_fail"):
             fail(f"{name} does not start: {why}", log=log_of(name))
     return acted
 
 
-def stop(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:
-    """Stop the units, the last one first, and the pods' containers once no kubelet starts them; return those."""
+def stop_units(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:
+    """Stop the units in reverse order; with ``pods``, remove the pods' containers too and return their IDs."""
     names = [unit["name"] for unit in reversed(units)]
     containers = set()
     if not names:
