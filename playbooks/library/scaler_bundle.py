@@ -81,18 +81,20 @@ payload_bytes: {description: Bytes of the archive that was sent, returned: succe
 
 import base64
 import contextlib
+import grp
 import hashlib
 import os
+import pwd
 import re
 import sys
 from pathlib import Path
-from typing import Any, Collection, Dict, List, Optional
+from typing import Any, Collection, Dict, List, Optional, Tuple
 
 import scaler_zstd
 from scaler_digests import KNOWN, digest_of
 from scaler_directories import empty, restore_owners, state_of
 from scaler_edits import Written, is_text
-from scaler_files import diff, differs, owner_of, with_manual_edits
+from scaler_files import diff, differs, with_manual_edits
 from scaler_kernel import record_kernel, restore_kernel
 from scaler_module import Module, remove, run
 from scaler_networks import remove_networks
@@ -122,6 +124,11 @@ PROCESSES = Path("/proc")
 def in_cache(digest: str) -> bool:
     """Return whether the cache has a file whose content has the SHA-256 ``digest``."""
     return digest_of(CACHE / digest) == digest
+
+
+def owner_of(file: Dict[str, Any]) -> Tuple[int, int]:
+    """Return the UID and the GID for ``file``."""
+    return file.get("ids") or (pwd.getpwnam(file["owner"]).pw_uid, grp.getgrnam(file["group"]).gr_gid)
 
 
 def with_own_python(file: Dict[str, Any]) -> Dict[str, Any]:
@@ -154,7 +161,9 @@ class Bundle(Staging):
         """Bring every file and unit to the wanted state."""
         written = Written(self.receipt.parent)
         self.report_undecided_edits(written)
-        changed = [file for file in (with_manual_edits(each, written) for each in self.files) if differs(file)]
+        changed = [
+            file for file in (with_manual_edits(each, written) for each in self.files) if differs(file, owner_of)
+        ]
         binaries = {file["sha256"] for file in changed if "content" not in file}
         self.local_digests = {digest for digest in binaries if in_cache(digest)}
         missing = self.missing_digests(binaries)

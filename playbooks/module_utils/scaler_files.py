@@ -1,20 +1,13 @@
 """Compare a file of a bundle with the file on the host."""
 
 import base64
-import grp
 import os
-import pwd
 import stat
 from pathlib import Path
-from typing import Any, Dict, Tuple
+from typing import Any, Callable, Dict, Tuple
 
 from scaler_digests import digest_of
 from scaler_edits import Written, is_plain
-
-
-def owner_of(file: Dict[str, Any]) -> Tuple[int, int]:
-    """Return the UID and the GID for ``file``."""
-    return file.get("ids") or (pwd.getpwnam(file["owner"]).pw_uid, grp.getgrnam(file["group"]).gr_gid)
 
 
 def target_of(file: Dict[str, Any]) -> Path:
@@ -37,7 +30,7 @@ def with_manual_edits(file: Dict[str, Any], written: Written) -> Dict[str, Any]:
     return {**placed, "content": edit["content"], "sha256": edit["sha256"], "mode": mode, "ids": ids}
 
 
-def differs(file: Dict[str, Any]) -> bool:
+def differs(file: Dict[str, Any], owner_of: Callable[..., Tuple[int, int]]) -> bool:
     """Return whether the file on the host differs from ``file`` in content, mode or owner."""
     path = Path(file["dest"])
     if file.get("keep") and path.exists():
