@@ -31,10 +31,13 @@ MANIFESTS = "/etc/kubernetes/manifests"
 
 @pytest.fixture(scope="module", params=RELEASES)
 def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The files of the release, from the repository's history."""
-    directory = tmp_path_factory.mktemp(request.param)
+    return extract(request.param, tmp_path_factory.mktemp(request.param))
+
+
+def extract(commit: str, directory: Path) -> Path:
+    """Return ``directory`` with the files of ``commit``, from the repository's history."""
     archive = str(directory / "release.tar")
-    run(["git", "-C", str(Path(__file__).parents[2]), "archive", "--output", archive, request.param])
+    run(["git", "-C", str(Path(__file__).parents[2]), "archive", "--output", archive, commit])
     run(["tar", "-xf", archive, "-C", str(directory)])
     return directory
 
@@ -56,7 +59,7 @@ def start(cluster: Cluster, release: Path, *argv: str) -> subprocess.Popen[str]:
     """Start a change with the release."""
     main = "from scaler.cli.main import main; main()"
     return subprocess.Popen(
-        [sys.executable, "-c", main, *argv, "--cluster", NAME, "--yes", "--output", "jsonl"],
+        [sys.executable, "-c", main, *argv, "--cluster", cluster.where.name, "--yes", "--output", "jsonl"],
         cwd=release,
         stdout=subprocess.PIPE,
         text=True,
@@ -74,7 +77,7 @@ def kill_after(step: str, cluster: Cluster, release: Path, *argv: str) -> str:
 
 
 def unfinished(cluster: Cluster) -> list[str]:
-    output = cluster.scaler("runs", "list", "--unfinished", "--cluster", NAME, "--output", "json")
+    output = cluster.scaler("runs", "list", "--unfinished", "--cluster", cluster.where.name, "--output", "json")
     return [each["run"] for each in json.loads(output.out)["data"]["runs"]]
 
 
