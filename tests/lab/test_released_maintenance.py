@@ -147,8 +147,17 @@ def test_a_renewal_is_resumed_with_one_master_renewed_and_one_out_of_service(
     assert ({host for host, _, _ in renewed}, disabled_backends(cluster)) == ({"", "m1", "m2"}, ["m2"])
     api_server = cluster.hosts["m1"].exec(["pidof", "kube-apiserver"]).out
 
-    resume(take_over(cluster, tmp_path) if journal == "shared" else cluster, run)
-    must_be_renewed(site, before)
+    controller = take_over(cluster, tmp_path) if journal == "shared" else cluster
+    resume(controller, run)
+    must_be_renewed(site._replace(environment=controller.environment), before)
+    assert unfinished(cluster) == []
     assert renewed.items() <= site.certificates().items()
     assert cluster.hosts["m1"].exec(["pidof", "kube-apiserver"]).out == api_server
     assert [name for name in NODES if "renewal" in cluster.hosts[name].exec(["ls", "/var/lib/scaler"]).out] == []
+
+
+def test_the_worker_of_the_release_leaves_and_joins_again_afterwards(cluster: Cluster) -> None:
+    code, envelope = cluster.change("remove-node", "n1", "--to-standby")
+    assert (code, cluster.processes("n1")) == (0, {}), envelope
+    code, envelope = cluster.add("n1")
+    assert (code, sorted(cluster.nodes()), cordoned(cluster)) == (0, [*NODES], []), envelope
