@@ -38,8 +38,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "changed": bool(outcome and outcome.succeeded),
         "repaired": [name for name in succeeded if name in plan.present],
         **(certs_view.renewal_data(plan.renewal, outcome) if plan.renewal else {}),
-        **({"prefetched": list(succeeded)} if plan.change == "prefetch" else {}),
-        **({"rebooted": list(succeeded)} if plan.reboot else {}),
+        **({plan.result: list(succeeded)} if plan.result else {}),
     }
 
 
@@ -89,10 +88,10 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
 
 def _show_membership(table: MembershipTable) -> None:
     """Print control-plane membership; in a healthy cluster, all rows of the same kind are equal."""
-    grid = RichTable("set", *table.hosts, box=SIMPLE, pad_edge=False)
+    grid = RichTable("membership", *table.hosts, box=SIMPLE, pad_edge=False)
     for row in table.rows:
         grid.add_row(row.title, *("✓" if host in row.hosts else "" for host in table.hosts))
-    grid.add_row("learners of etcd", str(table.learners))
+    grid.add_row("etcd learners", str(table.learners))
     out().print(grid)
 
 

@@ -15,8 +15,6 @@ if TYPE_CHECKING:
 
 # The step of a before-hook also runs the hooks for its undo.
 UNDO: dict[str, Any] = {action: action.replace("before", "undo") for action in get_args(BeforeAction)}
-# The steps that follow a complete change: the cluster's state does not show whether they ran.
-AFTERWARDS = frozenset({"hooks_after_add", "hooks_after_remove", "hooks_after_reboot", "hosts_powered_off"})
 _AFTER: dict[str, HookAction] = {
     "nodes_drained": "after-drain",
     "inventory_written": "after-add",
@@ -33,7 +31,7 @@ def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[Step
 
 
 def around(cluster: Cluster, steps: Iterable[StepSpec], first: BeforeAction | None = None) -> tuple[StepSpec, ...]:
-    """Return ``steps`` with hooks: ``first`` for all hosts, those around each drain, and those after the inventory."""
+    """Return ``steps`` with hooks: ``first`` at the start, around each drain, and after the inventory is written."""
     steps = tuple(steps)
     result = [*at(cluster, first, [*dict.fromkeys(name for spec in steps for name in spec.hosts)])] if first else []
     for spec in steps:
