@@ -1,4 +1,4 @@
-"""Describe what the later runs of a command may do to hosts; the operator confirms only the first plan."""
+"""Describe the effects that a command's later runs may have on hosts; the operator confirms only the first plan."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _TEXTS: dict[Effect, str] = {
 
 
 def describe(candidates: Candidates) -> Iterator[str]:
-    """Yield a line for the hosts with the same effects; no name is left out."""
+    """Yield one line for each group of hosts with the same effects; the list of hosts is never shortened."""
     groups = dict[tuple[Effect, ...], list[str]]()
     for name, effects in candidates.items():
         groups.setdefault(effects, []).append(name)

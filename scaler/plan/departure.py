@@ -1,4 +1,4 @@
-"""Name the programs, hosts and kubeconfigs that use the API server of a leaving master, from what hosts report."""
+"""Find the programs, hosts and kubeconfigs that use the API server of a leaving master, from the hosts' reports."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def own_servers(cluster: Cluster, host: str = "") -> dict[str, str]:
-    """Return the name of the master for each host name and address of a master's own API server.
+    """Map each host name and address of a master to the master's name.
 
     Leave out ``host``, whose components may use its own API server, and the name or address of the cluster's endpoint.
     """
@@ -40,9 +40,9 @@ def server_name(server: str) -> str:
 
 
 def of_one_master(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str, str]]) -> list[ApiClient]:
-    """Return the components of ``host`` that depend on one other master.
+    """Return the components of ``host`` whose kubeconfig points directly at another master.
 
-    ``kubeconfigs`` has the file and the server of each component.
+    ``kubeconfigs`` has the kubeconfig's path and server URL for each component.
     """
     masters = own_servers(cluster, host)
     return [
@@ -53,7 +53,7 @@ def of_one_master(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str,
 
 
 _COMPONENTS = ("kubelet", "kube-proxy")
-# The programs that each driver updates.
+# The load balancer programs whose backends scaler updates, by the value of the variable loadbalancer.
 _BALANCERS = {"haproxy": ("haproxy",), "local": ("haproxy",), "nginx": ("nginx",)}
 _ANY_BALANCER = ("haproxy", "nginx")
 # Where scaler adopt finds an administrator's kubeconfig.
@@ -65,10 +65,11 @@ _SHOWN = 10
 
 @dataclass
 class Departure:
-    """The masters that are ``leaving``, and the hosts that were read: their results in ``seen``, or their ``failures``.
+    """Finds the clients that lose the API when the ``leaving`` masters are removed.
 
-    ``other_addresses`` are those on the interfaces of each leaving master, ``endpoint_addresses`` those of
-    ``api_endpoint``. ``balancers`` are the hosts whose load balancer the plan updates.
+    ``seen`` has the report of each host that was read, and ``failures`` the error of each host that could not be read.
+    ``other_addresses`` are the addresses on each leaving master's interfaces, and ``endpoint_addresses`` the addresses
+    of ``api_endpoint``. ``balancers`` are the hosts whose load balancer the plan updates.
     """
 
     cluster: Cluster
@@ -81,13 +82,13 @@ class Departure:
 
     @cached_property
     def _aliases(self) -> dict[str, str]:
-        """The leaving master for each of its names and addresses in the inventory."""
+        """The name of each leaving master, by its host names and addresses in the inventory."""
         named = {canonical(name): host.name for host in self.leaving for name in (*host.aliases, host.listed_as)}
         return {name: master for name, master in named.items() if name and not is_loopback(name)}
 
     @cached_property
     def _owners(self) -> dict[str, str]:
-        """The same, with the master's other addresses, except a VIP."""
+        """The name of each leaving master, by its aliases and by the addresses found on the host, except a VIP."""
         others = {
             address: name
             for name, addresses in self.other_addresses.items()
@@ -107,7 +108,7 @@ class Departure:
         return {name for name, host in self.cluster.hosts().items() if host.aliases & sources}
 
     def components(self) -> list[ApiClient]:
-        """Return the kubelets and kube-proxies whose server is a leaving master and nothing else."""
+        """Return the kubelets and kube-proxies whose API server URL leads only to leaving masters."""
         return [
             ApiClient(host=name, component=program.name, file=file.paths[0], server=file.servers[0], master=master)
             for name, seen in self._staying()
@@ -118,7 +119,7 @@ class Departure:
         ]
 
     def warnings(self, state: ClusterState) -> list[str]:
-        """Return the connections and the kubeconfigs that will stop working, and the hosts that were not checked."""
+        """Return warnings about connections and kubeconfigs that will stop working, and about unchecked hosts."""
         names, settings = ", ".join(host.name for host in self.leaving), self.cluster.settings
         instead = f"https://{settings.api_endpoint}"
         if settings.balancer_on_each_node:
@@ -139,13 +140,13 @@ class Departure:
         return [(name, self.seen[name]) for name in sorted(self.seen.keys() - leaving, key=natural_key)]
 
     def _is_internal(self, address: str) -> bool:
-        """Return whether ``address`` is of a pod, a Service, or only valid on its own host or link."""
+        """Return whether ``address`` is a pod, Service, loopback or link-local address."""
         settings, parsed = self.cluster.settings, ip_address(address)
         inside = any(parsed in ip_network(each) for each in (*settings.pod_networks, *settings.service_networks))
         return inside or parsed.is_loopback or parsed.is_link_local
 
     def _incoming(self) -> Iterator[tuple[str, str]]:
-        """Yield the remote address and the master of each connection to an own address of a leaving master."""
+        """Yield the client's address and the master's name for each direct connection to a leaving master."""
         for host in self.leaving:
             connections = self.seen[host.name].incoming if host.name in self.seen else ()
             yield from ((remote, host.name) for own, remote in connections if own in self._owners)
@@ -157,15 +158,16 @@ class Departure:
                     yield name, f"{each.program}, to {self._owners[each.server]}"
 
     def _follows(self, host: str, program: ClientProgram) -> bool:
-        """Return whether a connected program gets to the other masters by itself."""
+        """Return whether a connected program switches to the remaining masters without the operator's help."""
         settings = self.cluster.settings
         if program.in_pod:
-            # What replaces kube-proxy resolves a Service in the pod's own socket.
+            # A kube-proxy replacement translates Service addresses in the pod's socket, so a connection to the
+            # kubernetes Service looks like a direct connection.
             return settings.kube_proxy_mode == "none"
         return host in self.balancers and program.name in _BALANCERS.get(settings.loadbalancer, _ANY_BALANCER)
 
     def _outside(self, state: ClusterState) -> Iterator[tuple[str, str]]:
-        """Yield the connected addresses that belong to no host that was read, and to no pod."""
+        """Yield a name and a description for each connected client that is neither a pod nor a host that was read."""
         known = {address for seen in self.seen.values() for address in seen.addresses}
         known |= {*self._owners, *self.endpoint_addresses}
         names = {node.internal_ip: node.name for node in state.nodes}
@@ -197,7 +199,10 @@ class Departure:
         return any(each in self._owners for each in (canonical(name), *seen.resolved.get(name, ())))
 
     def _only_master(self, seen: HostClients, server: str) -> str:
-        """Return the leaving master if ``server`` leads to no other host; another address of it could be a VIP."""
+        """Return a leaving master's name if the URL ``server`` leads only to leaving masters, else an empty string.
+
+        Only names and addresses from the inventory count: any other address on the master could be a VIP.
+        """
         name = server_name(server)
         masters = [self._aliases.get(address, "") for address in seen.resolved.get(name, ())]
         return self._aliases.get(canonical(name)) or (masters[0] if masters and all(masters) else "")
@@ -211,7 +216,7 @@ class Departure:
             yield f"{', '.join(skipped[:_SHOWN])}{more}: not connected now, and beyond the limit of the search"
 
     def _last_administrator(self) -> list[str]:
-        """Return a warning if no master that stays has an administrator's kubeconfig, which a leaving one had."""
+        """Return a warning if a leaving master has an administrator's kubeconfig, and no remaining master has any."""
         settings, leaving = self.cluster.settings, [host.name for host in self.leaving]
         staying = {host.name for host in self.cluster.masters} - {*leaving}
         having = {
@@ -219,7 +224,7 @@ class Departure:
             for name, seen in self.seen.items()
             if any(_ADMINISTRATORS.fullmatch(path) for file in seen.kubeconfigs for path in file.paths)
         }
-        # A lost master cannot be read; one of an adopted cluster is likely to have had one.
+        # A lost master cannot be read. In an adopted cluster, assume that it had an administrator's kubeconfig.
         had = having.intersection(leaving) or (settings.masters_from_reference and leaving[0] not in self.seen)
         if not had or staying & {*having, *self.failures}:
             return []

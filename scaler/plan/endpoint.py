@@ -1,4 +1,4 @@
-"""Describe an API endpoint that depends on one master: the warning about it, and its move to another master."""
+"""Warn about an API endpoint that depends on one master, and describe the endpoint's move to another master."""
 
 from __future__ import annotations
 

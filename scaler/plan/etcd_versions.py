@@ -29,7 +29,7 @@ def refusal(version: str) -> str:
 
 
 def known_issues(version: str) -> tuple[str, ...]:
-    """Return known errors of ``version`` after a change of members; none if the patch version is unknown."""
+    """Return warnings about bugs of ``version`` that follow a member change; none if the patch version is unknown."""
     found = parts(version)
     if len(found) < len(FIRST_WITH_LEARNERS):
         return ()

@@ -26,7 +26,11 @@ def of_inventory(cluster: Cluster, host: Host) -> Marks:
 
 
 def unexplained(cluster: Cluster, state: ClusterState, old: Host, pods: Sequence[Pod], marks: Marks) -> list[Taint]:
-    """Return the taints that may mark a fault: neither the pool of ``old`` nor its ``pods`` name them."""
+    """Return the taints in ``marks`` that may have been set because the node ``old`` is faulty.
+
+    A taint is not suspect if the inventory gives it to ``old``, if one of ``pods`` tolerates its key, if all other
+    Ready nodes of the pool have it, or if its effect is PreferNoSchedule.
+    """
     keys = {taint.key for taint in of_inventory(cluster, old).taints}
     keys |= {each.key for pod in pods for each in pod.spec.tolerations}
     others = {host.name for host in cluster.working(old.pool)} - {old.name}
@@ -36,7 +40,10 @@ def unexplained(cluster: Cluster, state: ClusterState, old: Host, pods: Sequence
 
 
 def expected_node(name: str, old: Node, marks: Marks, left_out: Collection[str]) -> Node:
-    """Return the Node ``name`` after its join with ``marks``, if its machine is like ``old`` and large enough."""
+    """Predict the Node ``name`` that replaces ``old``, with unlimited resources.
+
+    The Node has the labels of ``old`` except the keys in ``left_out``, plus the labels and taints in ``marks``.
+    """
     labels = {k: name if v == old.name else v for k, v in old.metadata.labels.items() if k not in left_out}
     room = dict.fromkeys(("pods", *old.status.allocatable), _UNLIMITED)
     return Node(

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class RowKind(StrEnum):
-    """What the hosts of a row are read from, for callers that need to know."""
+    """The source of a row's hosts, so that callers can find a row without comparing titles."""
 
     OTHER = ""
     VOTERS = "voters"
@@ -23,9 +23,9 @@ class RowKind(StrEnum):
 
 
 class MembershipRow(Value):
-    """A row of the table: its title in the output, its hosts, and whether they are etcd members or masters.
+    """A row of the table: its title in the output, its hosts, and whether the hosts are etcd members or masters.
 
-    ``owner`` is the master whose API server uses this etcd list, or the load balancer that has these backends.
+    ``owner`` is the master whose ``--etcd-servers`` the row shows, or the load balancer whose backends the row shows.
     """
 
     title: str
@@ -36,23 +36,23 @@ class MembershipRow(Value):
 
 
 def voting_members(hosts: Iterable[str]) -> MembershipRow:
-    """Return the voting members of etcd."""
+    """Return the row for the voting members of etcd."""
     return MembershipRow(title="etcd's voters", hosts=_unique(hosts), of_etcd=True, kind=RowKind.VOTERS)
 
 
 def etcd_list(master: str, hosts: Iterable[str]) -> MembershipRow:
-    """Return the members of etcd that the API server of ``master`` uses."""
+    """Return the row for the etcd members in ``--etcd-servers`` of the API server on ``master``."""
     title = f"etcd list of {master}"
     return MembershipRow(title=title, hosts=_unique(hosts), of_etcd=True, kind=RowKind.ETCD_LIST, owner=master)
 
 
 def backends(balancer: str, hosts: Iterable[str]) -> MembershipRow:
-    """Return the masters behind ``balancer``."""
+    """Return the row for the masters that are backends of ``balancer``."""
     return MembershipRow(title=f"backends of {balancer}", hosts=_unique(hosts), kind=RowKind.BACKENDS, owner=balancer)
 
 
 class MembershipTable(Value):
-    """All rows that were read."""
+    """The masters and etcd members according to each source that was read, one row for each source."""
 
     rows: tuple[MembershipRow, ...]
     learners: int = 0
@@ -90,10 +90,11 @@ def table(
     nodes: Iterable[str] | None,
     serving: Iterable[str] | None = None,
 ) -> MembershipTable:
-    """Return the table; what was not read has no row.
+    """Return the membership table; a source that was not read has no row.
 
-    ``etcd`` and ``masters`` are the hosts in the inventory, ``etcd_lists`` the etcd URLs that each master's API server
-    uses, ``nodes`` the Nodes with the role of the control plane, and ``serving`` the masters that serve at the moment.
+    ``etcd`` and ``masters`` are the hosts in the inventory. ``etcd_lists`` has the etcd URLs of each master's API
+    server, and ``by_url`` the host of each URL. ``nodes`` are the Nodes with the control-plane role, and ``serving``
+    the masters that serve at the moment.
     """
     rows = []
     if members:
@@ -104,7 +105,7 @@ def table(
     rows += [etcd_list(name, (by_url.get(url, url) for url in urls)) for name, urls in etcd_lists.items()]
     rows.append(MembershipRow(title="etcd in the inventory", hosts=_unique(etcd), of_etcd=True))
     listed = MembershipRow(title="masters in the inventory", hosts=_unique(masters))
-    # The other rows of a kind are compared with the first one.
+    # The order matters: the later rows of masters are compared with this row.
     rows += [listed] if serving is None else [MembershipRow(title="masters", hosts=_unique(serving))]
     rows += backends
     rows += [] if nodes is None else [MembershipRow(title="nodes with the role", hosts=_unique(nodes))]

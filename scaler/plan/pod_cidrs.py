@@ -44,7 +44,10 @@ def must_hold(pod_cidr: str, node_mask: int, used: Iterable[str], wanted: int) -
 def choose_pairs(
     node_masks: Mapping[str, int], known: Mapping[str, Sequence[str]], given: Mapping[str, Sequence[str]]
 ) -> dict[str, str]:
-    """Return what ``choose`` returns for each pod network in ``node_masks``; a node's pair has a comma."""
+    """Choose each new node's pod CIDR in every pod network; a dual-stack node's two CIDRs are joined by a comma.
+
+    ``node_masks`` has the prefix length of a node's CIDR for each pod network. See ``choose`` for the other arguments.
+    """
 
     def of(network: str, cidrs: Mapping[str, Sequence[str]]) -> dict[str, str]:
         return {name: by_family([network], each)[network] for name, each in cidrs.items()}
@@ -54,9 +57,10 @@ def choose_pairs(
 
 
 def choose(pod_cidr: str, node_mask: int, known: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
-    """Return a pod CIDR for each new node in ``given``: the one of its Node, the operator's, or the first free one.
+    """Return a pod CIDR for each new node: its Node's CIDR, else its node_pod_cidr, else the first free CIDR.
 
-    ``known`` has those of the existing Nodes. In both, an empty one is not known.
+    ``known`` has the CIDR of each existing Node, and ``given`` the node_pod_cidr of each new node. An empty string
+    stands for a CIDR that is unknown or not set.
     """
     network = ipaddress.ip_network(pod_cidr)
     used = {name: ipaddress.ip_network(cidr) for name, cidr in known.items() if cidr}

@@ -1,4 +1,4 @@
-"""What happens to the pods of a node that is removed, as a plan records and prints it."""
+"""The fates of a drained node's pods, as a plan records and prints them."""
 
 from __future__ import annotations
 
@@ -27,11 +27,14 @@ class Fate(StrEnum):
 
 
 class Leaving(Value):
-    """One pod of a node that is removed; ``loses`` names its volumes whose data is lost with the node.
+    """A pod on a node that is drained, and the pod's predicted fate.
 
-    With ``pending`` its controller creates it again, but it fits on no node that stays. Otherwise ``room_on`` is a node
-    with room for it, which other pods may take first if it is ``tight``. ``reason`` is why it does not run again, or
-    may not. A pending pod that ``returns`` runs on its node again after the reboot.
+    * ``loses``: the volumes whose data is lost with the node.
+    * ``on_host``: the paths of the pod's hostPath volumes.
+    * ``pending``: the controller creates a replacement, but the replacement fits on no remaining node.
+    * ``room_on``: a node with room for the replacement. With ``tight``, other pods may take that room first.
+    * ``reason``: why the pod does not, or may not, run again.
+    * ``returns``: the pending replacement runs on the same node after the reboot.
     """
 
     node: NodeName
@@ -72,7 +75,7 @@ class Leaving(Value):
 
 
 def as_lines(pods: Sequence[Leaving]) -> list[str]:
-    """Return lines for the output: for each node, what happens to its pods, with one line for each kind."""
+    """Return the output lines that list the pods by node and fate."""
     lines = []
     for node in dict.fromkeys(pod.node for pod in pods):
         here = [pod for pod in pods if pod.node == node]
@@ -95,7 +98,7 @@ def _with_details(pod: Leaving) -> str:
     place = f"{'little room' if pod.tight else 'room'} on {pod.room_on}" if pod.room_on else ""
     again = "runs from its beginning" if pod.starts_elsewhere and pod.owner.startswith("Job/") else ""
     own = [*filter(None, (place, again, pod.reason)), *own]
-    # Pods that a drain does not move keep only logs and sockets on the host.
+    # Pods that a drain does not evict get no details: their volumes on the host usually hold only logs and sockets.
     return f"{pod.key} ({', '.join(own)})" if own and not pod.stays else pod.key
 
 
@@ -107,7 +110,10 @@ def job_failure(controller: dict[str, Any] | None) -> str:
 
 
 def wanted_replicas(controller: dict[str, Any] | None, before: int) -> int:
-    """Return how many of ``before`` running pods the controller should have again; None is a deleted controller."""
+    """Return how many pods the controller should run after the drain, at most the number ``before`` the drain.
+
+    ``controller`` is None if the controller has been deleted.
+    """
     if controller is None:
         return 0
     spec, status = controller.get("spec", {}), controller.get("status", {})

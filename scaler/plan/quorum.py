@@ -56,7 +56,7 @@ def refusal(members: Collection[MemberHealth], request: MemberChange) -> str:
 
 
 def why_lost(members: Collection[MemberHealth]) -> str:
-    """Return that quorum is lost, with the numbers; empty if the healthy voting members are a quorum."""
+    """Return a message, with the numbers, if quorum is lost; empty if the healthy voting members are a quorum."""
     voters = [m for m in members if m.voter]
     healthy = [m for m in voters if m.healthy]
     if voters and len(healthy) >= quorum(len(voters)):
@@ -73,7 +73,7 @@ def why_foreign(members: Collection[MemberHealth]) -> str:
 
 
 def order_removals(members: Collection[MemberHealth], names: Collection[str]) -> tuple[tuple[str, ...], str]:
-    """Return ``names`` in order of removal, unhealthy members first, and why one of them may not be removed."""
+    """Return ``names`` in order of removal, unhealthy members first, and the first refusal (empty if all are safe)."""
     left = list(members)
     broken = {m.name for m in members if not m.healthy}
     order = sorted(names, key=lambda name: name not in broken)

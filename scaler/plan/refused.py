@@ -1,4 +1,4 @@
-"""Refuse commands that the inventory rules out for its cluster, such as one that another installer set up."""
+"""Refuse the commands in the inventory's refused_commands, for example on an adopted cluster."""
 
 from __future__ import annotations
 

@@ -23,9 +23,9 @@ def of_apiservers(versions: Sequence[str]) -> Iterator[str]:
 
 
 def beside_apiservers(component: str, version: str, apiservers: Sequence[str]) -> Iterator[str]:
-    """Yield a message for each API server that does not support ``component`` of ``version``.
+    """Yield a message for each minor version of ``apiservers`` that does not support ``component`` at ``version``.
 
-    A component may get its answers from any of ``apiservers``.
+    All API servers count, since the component's requests may reach any of them.
     """
     own = minor(version)
     for server in _one_per_minor(apiservers):

@@ -25,8 +25,9 @@ class Sizing(Value):
     """A requested number of workers, for a plan in which no hosts were named.
 
     ``pool`` is None for all workers. ``before`` is the number of workers before the change, ``wanted`` the requested
-    number, and ``short`` how many of these the plan cannot add or remove. ``passed_over`` are hosts on standby that
-    could not be used, or nodes that must stay, and why. ``chosen`` has the reason for each node that leaves.
+    number, and ``short`` the number of workers by which the plan misses ``wanted``. ``passed_over`` has the reason for
+    each standby host that cannot be used, or each node that must stay. ``chosen`` has the reason for each node that
+    leaves.
     """
 
     pool: str | None = None
@@ -38,7 +39,7 @@ class Sizing(Value):
 
     @property
     def staying(self) -> list[str]:
-        """Return a line for each of the first nodes that were passed over when nodes are removed."""
+        """Return a line with the reason for each node that cannot be removed; a long list is shortened."""
         lines = [f"{name} stays: {why}" for name, why in self.passed_over.items()]
         return lines if len(lines) <= _NAMED else [*lines[:_NAMED], f"and {len(lines) - _NAMED} more stay"]
 
@@ -49,10 +50,10 @@ class Sizing(Value):
 
 
 class StandbyCandidate(NamedTuple):
-    """A host on standby and its preflight result: ``refusal`` is why it fails.
+    """A host on standby and its preflight result: ``refusal`` is why the host fails preflight.
 
-    ``begun`` means that an earlier run began to add it: such a host is finished before another one is begun. A host
-    that is ``off``, or is on and ``silent``, has not had preflight yet.
+    ``begun`` means that an earlier run began to add the host, which is then chosen before other hosts. Preflight has
+    not run yet on a host that is ``off``, or that is powered on but ``silent``.
     """
 
     host: Host
@@ -64,7 +65,7 @@ class StandbyCandidate(NamedTuple):
 
 
 class Picked(NamedTuple):
-    """The chosen hosts, and those that were passed over, with the reason."""
+    """The chosen hosts, and the reason for each host that was passed over."""
 
     hosts: tuple[Host, ...]
     passed_over: dict[str, str]
@@ -109,18 +110,18 @@ def check_limits(pools: Mapping[str, MachinePool], pool: str | None, size: int, 
 
 
 def present_workers(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[Host, ...]:
-    """Return the workers of ``pool``, or all, that have a Node: only these count for a size."""
+    """Return the workers that count towards the size of ``pool``, or of the cluster: the workers with a Node."""
     return tuple(host for host in cluster.working(pool) if state.node(host.name) is not None)
 
 
 def pick(
     candidates: Iterable[StandbyCandidate], workers: Iterable[Host], pools: Mapping[str, MachinePool], count: int
 ) -> Picked:
-    """Choose ``count`` of ``candidates``, or as many as pass preflight; ``workers`` are those that the cluster has.
+    """Choose ``count`` of ``candidates``, or as many as pass preflight; ``workers`` are the cluster's current workers.
 
-    Hosts that an earlier run began to add come first, silent ones last. Each host comes from the failure domain that
-    has the fewest workers at that point; within one domain, running hosts come first, then those with the fewest
-    warnings, then the order is by name. A pool gets no more workers than its max.
+    Hosts that an earlier run began to add come first, and unreachable hosts last. Each host comes from the failure
+    domain that has the fewest workers at that point. Within a domain, running hosts come first, then hosts with the
+    fewest warnings, then the order is by name. A pool gets no more workers than its max.
     """
     workers, candidates = tuple(workers), tuple(candidates)
     domains, sizes = Counter(h.failure_domain for h in workers), Counter(h.pool for h in workers)

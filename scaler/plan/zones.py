@@ -1,4 +1,4 @@
-"""Balance a pool's machines over zones: find the sizes that keep all machines, and those to remove first."""
+"""Balance a pool's machines over zones: find sizes that terminate no machine, and the machines to remove first."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def room_for(pool: Pool, size: int, zones: Iterable[str]) -> int:
 def must_keep(pool: Pool, size: int, machines: Sequence[Instance]) -> None:
     """Refuse a size with which the cloud would terminate some of ``machines`` by its own choice.
 
-    The hint names the first ones in ``machines``.
+    The error's hint suggests nodes to remove, and prefers the nodes that come first in ``machines``.
     """
     surplus = _surplus(pool, size, machines)
     if not surplus:
@@ -54,7 +54,7 @@ def must_keep(pool: Pool, size: int, machines: Sequence[Instance]) -> None:
 
 
 def _surplus(pool: Pool, size: int, machines: Sequence[Instance]) -> list[Instance]:
-    """Return as many machines as the cloud would terminate for ``size``, the first ones of their zones."""
+    """Return as many machines as the cloud would terminate for ``size``, preferring the first of ``machines``."""
     if not (pool.per_zone and pool.zones):
         return list(machines[: max(min(pool.target, len(machines)) - size, 0)])
     left, share = Counter(each.zone for each in machines), size // len(pool.zones)
@@ -67,10 +67,10 @@ def _surplus(pool: Pool, size: int, machines: Sequence[Instance]) -> list[Instan
 
 
 def fullest_first(leaving: Iterable[Instance], existing: Iterable[Instance], count: int) -> list[Instance]:
-    """Return ``count`` of the machines ``leaving``, in an order that keeps the zones of the others balanced.
+    """Return ``count`` of the ``leaving`` machines, in an order of removal that keeps the zones balanced.
 
-    The next one is always from the zone with the most ``existing`` machines; within a zone, the order of ``leaving`` is
-    kept.
+    Each machine comes from the zone with the most ``existing`` machines left. Within a zone, the order of ``leaving``
+    is kept.
     """
     rest, left = list(leaving), Counter(each.zone for each in existing)
     chosen: list[Instance] = []
@@ -82,7 +82,7 @@ def fullest_first(leaving: Iterable[Instance], existing: Iterable[Instance], cou
 
 
 def unevenness(pool: Pool, existing: Sequence[Instance], staying: Iterable[Instance]) -> str:
-    """Return a warning if the zones of the remaining machines differ by two or more; empty if they do not."""
+    """Return a warning if the zones' numbers of remaining machines differ by two or more; else an empty string."""
     left = dict.fromkeys(sorted({*pool.zones, *(each.zone for each in existing)} - {""}), 0)
     for each in staying:
         if each.zone:

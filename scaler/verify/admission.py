@@ -1,4 +1,7 @@
-"""Find the form of a test object that the cluster admits, by server-side dry runs, before the first change."""
+"""Find a form of each test object that the cluster admits, by server-side dry runs, before anything is changed.
+
+The forms of a pod differ in two ways: nodeName or node affinity, and with or without a seccomp profile.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class Admission:
-    """The policies, LimitRanges and ResourceQuotas of one namespace, which must exist."""
+    """Adapts test objects to the admission policies, LimitRanges and ResourceQuotas of an existing namespace."""
 
     def __init__(self, where: ScratchNamespace, image: str) -> None:
         found = where.kube.get((resources.LIMIT_RANGES, resources.RESOURCE_QUOTAS), namespace=where.namespace)
@@ -31,7 +34,10 @@ class Admission:
         self._forms: dict[tuple[Build, tuple[Taint, ...]], PodPlace | RefusedError] = {}
 
     def place(self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, bound: bool = False) -> PodPlace:
-        """Return the place of a node's objects; with ``bound``, its pods bypass the scheduler if they may."""
+        """Return the settings for building the test objects of ``node``.
+
+        With ``bound``, the pods set nodeName and bypass the scheduler, if the cluster admits such pods.
+        """
         return self._place._replace(node=node, number=number, taints=tuple(taints), bound=bound)
 
     def admit(self, build: Build, place: PodPlace) -> list[JsonObject]:
@@ -51,10 +57,10 @@ class Admission:
         return objects
 
     def _find_form(self, build: Build, place: PodPlace) -> PodPlace | RefusedError:
-        """Return the first form that is admitted, or why none is.
+        """Return the first variant of ``place`` whose objects pass a dry run, or the refusal if no variant passes.
 
-        Some sites forbid nodeName, others the tolerations that the scheduler needs. A PodSecurityPolicy forbids seccomp
-        profiles unless it names them.
+        Some clusters forbid nodeName, others the tolerations that a scheduled pod needs. A PodSecurityPolicy forbids
+        seccomp profiles that it does not list.
         """
         tried, errors = list[list[JsonObject]](), []
         for seccomp in (True, False):
@@ -74,7 +80,10 @@ _STAND_INS = 3
 
 
 class Needed(NamedTuple):
-    """The test pods of a plan: the taints of each node with a smoke test, and whether a drain is checked."""
+    """The test pods that a plan needs.
+
+    ``joining`` has the taints of each node that gets a smoke test. ``drains`` is true if a drain needs a test pod.
+    """
 
     image: str
     joining: Sequence[Sequence[Taint]] = ()
@@ -95,10 +104,11 @@ def try_pods(where: ScratchNamespace, needed: Needed) -> None:
 
 
 def predict(where: ScratchNamespace, needed: Needed) -> str:
-    """Try the test objects without creating anything; return a warning if it is not sure that they are refused.
+    """Try the test objects by dry runs; raise RefusedError for a certain refusal, return a warning for a possible one.
 
-    A dry run needs an existing namespace, so others stand in for one that does not exist yet. Raises RefusedError if
-    all of them refuse, and a policy that selects namespaces by their labels cannot be the reason.
+    A dry run needs an existing namespace. If the test namespace does not exist yet, similar namespaces stand in for it.
+    A refusal is then certain only if all stand-ins refuse, and one stand-in has exactly the configured namespace
+    labels.
     """
     if where.exists():
         try_pods(where, needed)
@@ -126,9 +136,9 @@ def predict(where: ScratchNamespace, needed: Needed) -> str:
 
 
 def _stand_ins(namespaces: Sequence[JsonObject], wanted: dict[str, str]) -> dict[str, dict[str, str]]:
-    """Return the namespaces that are most like a new one, with their labels.
+    """Return the labels, by name, of the existing namespaces that are most like a new one with the ``wanted`` labels.
 
-    Policies often leave out the system's namespaces, and some forbid all pods in default.
+    Several are returned, since policies often exempt system namespaces, and some forbid all pods in ``default``.
     """
     found = sorted((each["metadata"] for each in namespaces), key=lambda meta: meta["creationTimestamp"], reverse=True)
     labels = {

@@ -1,6 +1,6 @@
-"""Find out whose fault a failed smoke test of DNS or of the second IP family is.
+"""Decide whether a failed smoke test of DNS or of the second IP family is the fault of the node or of the cluster.
 
-A cluster runs without either of them, so such a check fails a node only if it passes on other nodes.
+A cluster can run with broken DNS or a broken second family, so such a check fails a node only if other nodes pass it.
 """
 
 from __future__ import annotations
@@ -29,7 +29,10 @@ _AT_ONCE = 48
 
 
 def recheck(verification: Verification, results: Sequence[NodeResult], old: Sequence[Node]) -> list[NodeResult]:
-    """Repeat the failed CHECKS, and run them on ``old`` nodes; a check that fails there too becomes ``not run``."""
+    """Return ``results`` after repeating the failed CHECKS, which also run on ``old`` nodes for comparison.
+
+    A check that other nodes fail too becomes ``not run``. A node that has failed any other check is not tested again.
+    """
     by_node = {result.node: result for result in results}
     doubted = [each.node for each in results if each.failed and all(x.check in CHECKS for x in each.failed)]
     if not doubted:
@@ -46,21 +49,25 @@ def recheck(verification: Verification, results: Sequence[NodeResult], old: Sequ
 
 
 class _Comparison:
-    """The ``results`` of the nodes in doubt; witnesses are other nodes that run a test pod."""
+    """Compares suspect nodes with witnesses, and updates the suspects' ``results``.
+
+    A suspect has failed only checks in CHECKS. A witness is another node that runs a test pod.
+    """
 
     def __init__(self, verification: Verification, results: dict[str, NodeResult]) -> None:
         self._verification, self.results = verification, results
 
     def judge_dns(self, witnesses: Sequence[str]) -> None:
-        """Decide whether DNS fails only on the nodes in doubt."""
+        """Repeat the DNS check; a second failure counts only if at least half of the witnesses pass."""
         if names := self._failing(DNS_ANSWERS):
             passed = self._run((DNS_ANSWERS, name, name) for name in (*witnesses, *names))
-            # One witness of many is not enough: a DNS pod on a node with a broken network answers that node alone.
+            # A single passing witness is not enough: a DNS pod on a node with a broken network still answers its own
+            # node.
             working = sum((DNS_ANSWERS, name) in passed for name in witnesses)
             self._settle(DNS_ANSWERS, passed, works_elsewhere=working > 0 and 2 * working >= len(witnesses))
 
     def judge_second_family(self, witnesses: Sequence[str], dual_stack_nodes: set[str]) -> None:
-        """Decide whether the second family fails only on the nodes in doubt: between pods, then through the Service."""
+        """Decide whether the second IP family fails only on the suspects: between pods, then through the Service."""
         service = dual_stack.SERVICE
         repeated = [(x, name, peer) for x in _BETWEEN_NODES for name in self._failing(x) for peer in witnesses]
         if len(witnesses) == 1:
@@ -75,7 +82,7 @@ class _Comparison:
         for check in _BETWEEN_NODES:
             self._settle(check, passed, works_elsewhere=works)
         if names := [name for name in self._failing(service) if name not in cut_off]:
-            # The Service also leads to the pods on faulty nodes, until these pods are deleted.
+            # The Service also forwards to the test pods on faulty nodes, so delete these pods before the next attempt.
             self._verification.delete_pods(sorted(cut_off))
             passed = self._run((service, name, name) for name in (*witnesses, *names))
             works = any(name in witnesses for _, name in passed)
@@ -85,7 +92,7 @@ class _Comparison:
         return [name for name, result in self.results.items() if any(x.check == check.name for x in result.failed)]
 
     def _run(self, runs: Iterable[tuple[ShellCheck, str, str]]) -> dict[tuple[ShellCheck, str], Result]:
-        """Run each check of a node with a peer, all at once; return the results that passed, by check and node."""
+        """Run each (check, node, peer) in parallel; return the results that passed, by check and node."""
 
         def run(check: ShellCheck, name: str, peer: str) -> Result | None:
             try:

@@ -23,7 +23,7 @@ _EVERY_SECONDS = 1.0
 
 
 class NamespaceSnapshot:
-    """The last known state of one namespace; all threads share it, so that many need no more requests than one."""
+    """A cache of the test namespace's pods, EndpointSlices and Deployments, which threads share to save requests."""
 
     def __init__(self, where: ScratchNamespace) -> None:
         self._namespace = where
@@ -33,7 +33,10 @@ class NamespaceSnapshot:
         self._stages: dict[str, dict[str, float]] = {}
 
     def watch_pods(self, holds: Callable[[], bool], seconds: float) -> None:
-        """Watch the pods until ``holds`` returns True, for at most ``seconds``; no other thread uses this meanwhile."""
+        """Watch the pods until ``holds`` returns True, for at most ``seconds``.
+
+        This method takes no lock, so no other thread may use the snapshot meanwhile.
+        """
         watcher = Watcher(self._namespace.kube, self._namespace.clock)
 
         def pending() -> bool:
@@ -58,7 +61,7 @@ class NamespaceSnapshot:
                 stages.setdefault(stage, self._read_at)
 
     def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Read the state repeatedly until ``holds`` returns True; return whether it did in time."""
+        """Refresh the snapshot until ``holds`` returns True, for at most ``seconds``; return False on a timeout."""
 
         def pending() -> bool:
             self.refresh()
@@ -87,7 +90,8 @@ def _stages(pod: dict[str, Any]) -> list[str]:
     reached = {
         "stored": True,
         "scheduled": bool(pod["spec"].get("nodeName")),
-        # The condition exists since 1.29. Before, the address is the first sign of the sandbox.
+        # PodReadyToStartContainers exists since Kubernetes 1.29. In older releases, the pod's IP shows that a sandbox
+        # exists.
         "sandbox": "PodReadyToStartContainers" in conditions or bool(status.get("podIP")),
         "started": any("running" in each.get("state", {}) for each in containers),
         "ready": is_ready(pod),
@@ -100,7 +104,7 @@ _RUN_SECONDS = 120.0
 
 
 class NodeTestContext:
-    """The pods and objects of one node, as last read from the API, until the verification times out."""
+    """Implements CheckContext for one node; all waits and commands end at the verification's ``deadline``."""
 
     def __init__(
         self,
@@ -116,11 +120,11 @@ class NodeTestContext:
         self._namespace = where
         self._snapshot = snapshot
         self._deadline = deadline
-        # The limit of the last wait, for messages, if that wait timed out.
+        # The timeout of the last wait as text for messages; empty unless that wait timed out.
         self.reached_limit = ""
 
     def pod(self, part: str) -> dict[str, Any] | None:
-        """Return the node's pod of a part, or a pod by its name, as last read from the API."""
+        """Return this node's pod for ``part``, as last read from the API; ``part`` may also be a pod's full name."""
         return self._snapshot.pod(self._name(part))
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
@@ -128,7 +132,7 @@ class NodeTestContext:
         return self._snapshot.objects(kind)
 
     def ready(self, part: str) -> str:
-        """Wait until the node's pod of a part is Ready; return why it is not."""
+        """Wait until this node's pod for ``part`` is Ready; return an empty string, or why the pod is not Ready."""
         name = self._name(part)
 
         def runs() -> bool:
@@ -141,14 +145,14 @@ class NodeTestContext:
         return f"the pod {name} is not Ready: {self._namespace.why(pod) if pod else 'it does not exist'}"
 
     def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Repeat ``holds`` until it returns True; return whether it did in time."""
+        """Wait up to ``seconds`` for ``holds`` to return True; return False on a timeout."""
         limit = Exact(min(scaled(seconds), self._seconds_left()))
         in_time = self._snapshot.until(holds, limit)
         self.reached_limit = "" if in_time else limit_text(limit)
         return in_time
 
     def run(self, part: str, script: str, container: str = "") -> str:
-        """Run a script in the node's pod of a part; return its output."""
+        """Run a shell script in this node's pod for ``part``; return the script's output."""
         left = self._seconds_left()
         if not left:
             raise ScalerError("the verification timed out: raise timeout_factor, or --timeout of scaler verify")
@@ -156,7 +160,7 @@ class NodeTestContext:
         return kube.execute(self.namespace, self._name(part), ["sh", "-c", script], container=container)
 
     def delete_pod(self, part: str, seconds: float) -> str:
-        """Delete the node's pod of a part gracefully; return why it still exists after ``seconds``."""
+        """Delete this node's pod for ``part`` gracefully; return an error message if the pod outlasts ``seconds``."""
         name, began = self._name(part), self.clock.monotonic()
         self.kube.delete(resources.PODS, [name], namespace=self.namespace)
         if not self.until(lambda: self._snapshot.pod(name) is None, seconds):
@@ -168,5 +172,5 @@ class NodeTestContext:
         return max(0.0, self._deadline - self.clock.monotonic())
 
     def _name(self, part: str) -> str:
-        """Return the name of the pod of a part; a name that ends in a number is complete already."""
+        """Return the name of this node's pod for ``part``; a ``part`` that ends in a digit is a pod's name already."""
         return part if part[-1].isdigit() else self.target.name(part)

@@ -29,9 +29,10 @@ _CACHE = re.compile(r"local-?dns|dns-(node-)?cache")
 
 
 class DnsCache(NamedTuple):
-    """The state of a node's cache, as a message.
+    """The state of a node's DNS cache, with a message for the operator.
 
-    A ``faulty`` cache fails the node. If it is ``excused``, it is missing by no fault of the node.
+    ``faulty`` means that the node fails its smoke test. ``excused`` means that the cache is missing, and that the node
+    is not the cause.
     """
 
     message: str
@@ -40,7 +41,7 @@ class DnsCache(NamedTuple):
 
 
 def is_service(service: JsonObject) -> bool:
-    """Return whether a Service is the cluster's DNS, whichever address the pods query."""
+    """Return whether a Service is the cluster's DNS: by its name, its k8s-app label, or port 53 in kube-system."""
     meta = service["metadata"]
     serves = meta.get("namespace") == _SYSTEM and any(x["port"] == _PORT for x in service["spec"].get("ports", ()))
     return serves or not {meta["name"], meta.get("labels", {}).get("k8s-app")}.isdisjoint({"kube-dns", "coredns"})
@@ -61,7 +62,11 @@ def why_unavailable(kube: Kube) -> str:
 
 
 def wait_for_caches(kube: Kube, clock: Clock, names: Sequence[str]) -> dict[str, DnsCache]:
-    """Wait until the cache is Ready on each of ``names`` that gets one; return nothing if the cluster has no cache."""
+    """Wait until the DNS cache is Ready on the nodes ``names``; return the cache's state by node.
+
+    Nodes that the cache's DaemonSet excludes are not waited for. The result is empty if the cluster has no node-local
+    cache, or if the kubeconfig may not read the cache's objects.
+    """
     try:
         caches = [each for each in _list(kube, resources.DAEMON_SETS) if _is_cache(each)]
         states: dict[str, DnsCache] = {}
@@ -71,7 +76,7 @@ def wait_for_caches(kube: Kube, clock: Clock, names: Sequence[str]) -> dict[str,
                 expected[node.name] = cache
             else:
                 states[node.name] = max(filter(None, (_kept_off(x, node) for x in caches)), key=lambda x: x.excused)
-        # A cache that starts on no old node will not start on a new one.
+        # Do not wait for a cache that is Ready on no existing node: it will not start on a new node either.
         starting = [name for name, cache in expected.items() if not _is_down(cache, len(expected))]
 
         def pending() -> list[str]:
@@ -89,7 +94,7 @@ def wait_for_caches(kube: Kube, clock: Clock, names: Sequence[str]) -> dict[str,
 
 
 def _list(kube: Kube, resource: resources.Resource) -> list[JsonObject]:
-    """Return the objects of all namespaces, or of kube-system if the kubeconfig may list no more."""
+    """List ``resource`` in all namespaces; fall back to kube-system if that is forbidden."""
     try:
         return kube.get(resource)
     except ForbiddenError:
@@ -110,13 +115,13 @@ def _is_down(cache: JsonObject, new_nodes: int) -> bool:
 
 
 def _kept_off(cache: JsonObject, node: Node) -> DnsCache | None:
-    """Return why the DaemonSet creates no pod for ``node``."""
+    """Return a state that explains why the cache's DaemonSet creates no pod on ``node``; None if it creates a pod."""
     pod = Pod.model_validate({"metadata": cache["metadata"], "spec": cache["spec"]["template"]["spec"]})
     what, affinity = f"the DNS cache, DaemonSet {pod.key},", pod.spec.affinity.nodes
     # Many clusters keep the cache off their masters, like all workloads.
     if not pod.spec.node_selector.items() <= node.metadata.labels.items() or (affinity and not affinity.selects(node)):
         return DnsCache(f"{what} does not select the node's labels", excused=node.is_master)
-    # Every DaemonSet tolerates a cordon, and Kubernetes removes its other taints from a healthy node.
+    # Ignore node.kubernetes.io/ taints: DaemonSets tolerate a cordon, and a healthy node loses the other taints.
     keys = [x.key for x in node.spec.taints if not (tolerates(pod, x) or x.key.startswith("node.kubernetes.io/"))]
     excused = node.is_master or keys == [STARTUP_TAINT]
     return DnsCache(f"{what} does not tolerate the taint {', '.join(keys)}", excused=excused) if keys else None

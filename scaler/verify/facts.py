@@ -1,4 +1,4 @@
-"""Find what checks depend on in a cluster: DNS, a StorageClass, a policy engine, load balancers, user namespaces."""
+"""Detect the cluster features that checks need: DNS, a StorageClass, a policy engine, load balancers, and more."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _ENGINES = (
 
 
 def read(kube: Kube, *, namespace: str, domain: str, dns_ip: str, outside: Sequence[str]) -> ClusterFeatures:
-    """Read everything from the API; ``dns_ip`` is the address of the DNS Service in the inventory, if it has one."""
+    """Read the cluster's features from the API; ``dns_ip`` is the inventory's address of the DNS Service, or empty."""
     services, daemonsets = kube.get(resources.SERVICES), kube.get(resources.DAEMON_SETS, metadata_only=True)
     return ClusterFeatures(
         version=kube.version().partition("-")[0].partition("+")[0],

@@ -1,4 +1,4 @@
-"""Build the parts of the objects that a verification creates on each node."""
+"""Build pieces of the test objects' manifests: metadata, containers, pod specs, Services and shell scripts."""
 
 from __future__ import annotations
 
@@ -29,10 +29,11 @@ _TMP = "/tmp"  # noqa: S108 - inside a container
 
 
 class PodPlace(NamedTuple):
-    """Where a part is created: its namespace, its node, the node's number in this verification, and its image.
+    """The settings from which the test objects of one node are built.
 
-    ``ranges`` are the items of the namespace's LimitRanges, ``taints`` those of the node. A ``bound`` pod names its
-    node, and so bypasses the scheduler.
+    ``number`` identifies the node in the names of objects. ``site`` is the inventory's verify_pods. ``ranges`` are the
+    items of the namespace's LimitRanges, and ``taints`` are the node's taints. With ``bound``, pods set nodeName and so
+    bypass the scheduler.
     """
 
     namespace: str
@@ -48,7 +49,7 @@ class PodPlace(NamedTuple):
 
     @property
     def prefix(self) -> str:
-        """Return what the names of all objects begin with."""
+        """Return the prefix of the names of all test objects."""
         return prefix_of(self.run, self.site)
 
     @property
@@ -57,42 +58,42 @@ class PodPlace(NamedTuple):
         return {**APP, RUN_LABEL: self.run}
 
     def name(self, part: str) -> str:
-        """Return the name of a part's object; it has the node's number, since a node's name may be too long."""
+        """Return the object name for ``part``, with the node's number: the node's name may be too long."""
         return f"{self.prefix}{part}-{self.number}"
 
 
 def prefix_of(run: str, site: VerifyPods) -> str:
-    """Return what the names of a run's objects begin with: a namespace of the site has other objects, too."""
+    """Return the name prefix of a run's test objects; only a namespace that other objects share needs a prefix."""
     return f"scaler-{run}-" if site.namespace else ""
 
 
 def taints_of(node: Node) -> tuple[Taint, ...]:
-    """Return the taints of a Node, with that of a cordon even if the controller manager has not added it yet."""
+    """Return the taints of a Node; a cordoned Node gets the unschedulable taint even before Kubernetes has added it."""
     return tuple(dict.fromkeys([*node.spec.taints, *([CORDON] if node.spec.unschedulable else [])]))
 
 
 def metadata(place: PodPlace, labels: Mapping[str, str]) -> JsonObject:
-    """Return ``labels`` with the site's own labels and annotations."""
+    """Return metadata with ``labels``, and with the labels and annotations from verify_pods."""
     return {"labels": {**place.site.labels, **labels}, "annotations": dict(place.site.annotations)}
 
 
 def meta(place: PodPlace, part: str, *, name: str = "") -> JsonObject:
-    """Return the metadata of a part's object; ``name`` replaces the part in its name."""
+    """Return the full metadata of an object of ``part``; the object is named after ``name``, or else after the part."""
     return {"name": place.name(name or part), "namespace": place.namespace, **metadata(place, part_labels(place, part))}
 
 
 def part_labels(place: PodPlace, part: str) -> dict[str, str]:
-    """Return the labels of a part of a node."""
+    """Return the labels that select this node's objects for ``part``."""
     return {**place.labels, "part": part, "number": str(place.number)}
 
 
 def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a container that runs a shell script, within the restricted Pod Security profile.
 
-    The site's settings change it; ``more`` is what the check needs, and changes it last.
+    Two merge patches apply: first verify_pods.container, then ``more``, the fields that the check needs.
     """
     security = {
-        # Some policies read this only in the pod, others only in the container.
+        # Some policies look for runAsNonRoot only in the pod, others only in the container, so both set it.
         "runAsNonRoot": True,
         "privileged": False,
         "allowPrivilegeEscalation": False,
@@ -117,13 +118,16 @@ def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, *
 
 
 def server_probes(port: int = PORT) -> JsonObject:
-    """Return the probes of a container that serves at ``port``; some policies require both kinds."""
+    """Return a readiness and a liveness probe for a server at ``port``; some admission policies require both."""
     connect = {"tcpSocket": {"port": port}}
     return {"readinessProbe": {**connect, "periodSeconds": 1}, "livenessProbe": {**connect, "failureThreshold": 30}}
 
 
 def spec(place: PodPlace, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
-    """Return the spec of a pod that can only run on this node, and tolerates no more taints than that needs."""
+    """Return the spec of a pod that is pinned to ``place.node``, and tolerates the taints that would keep it off.
+
+    Two merge patches apply: first verify_pods.spec, then ``more``.
+    """
     here = {"key": "metadata.name", "operator": "In", "values": [place.node]}
     wanted = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchFields": [here]}]}}
     effects = {"NoExecute"} if place.bound else {"NoExecute", "NoSchedule"}
@@ -147,12 +151,12 @@ def spec(place: PodPlace, containers: Sequence[JsonObject], **more: Any) -> Json
 
 
 def pod(place: PodPlace, part: str, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
-    """Return a pod of a part."""
+    """Return the manifest of this node's pod for ``part``."""
     return {"apiVersion": "v1", "kind": "Pod", "metadata": meta(place, part), "spec": spec(place, containers, **more)}
 
 
 def service(place: PodPlace, part: str, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
-    """Return a Service that selects only this node's pod of a part."""
+    """Return a Service that selects only this node's pods for ``part``."""
     what = {"selector": part_labels(place, part), "ports": [{"port": PORT, "targetPort": PORT}], **more}
     return {"apiVersion": "v1", "kind": "Service", "metadata": meta(place, part, name=name), "spec": what}
 
@@ -184,7 +188,7 @@ def until_terminated(script: str, *, status: int = 0) -> str:
 
 
 def http_server(port: int = PORT, *, before: str = "") -> str:
-    """Return a script that serves a body of full-sized packets, and the pod's name, over HTTP until it gets SIGTERM."""
+    """Return a script that serves /body (BODY_BYTES long) and /name (the host name) over HTTP until SIGTERM."""
     return (
         f"mkdir -p /tmp/www && head -c {BODY_BYTES} /dev/zero > /tmp/www/body && hostname > /tmp/www/name; {before}"
         f"echo {LOG_LINE}; trap 'exit 0' TERM; httpd -f -p {port} -h /tmp/www & wait $!"

@@ -42,10 +42,11 @@ _STRICT_SINCE = "1.25"
 HOLDER_ANNOTATION = "scaler/verified-by"
 _ENFORCE = "pod-security.kubernetes.io/enforce"
 PODS, _NAMESPACE = "test pods", "test namespace"
-# What a new namespace answers until the controller manager has seen it. No reason or cause identifies these.
+# Errors from a new namespace whose service account or quota status does not exist yet. Only the message identifies
+# them: the response has no specific reason or cause.
 _NOT_YET = ("error looking up service account", "status unknown for quota")
 _NO_DRY_RUN = "does not support dry run"
-# The resources of a smoke test, and those that a full verification adds.
+# The kinds of objects, besides pods, that a smoke test creates (_QUICK) and that a full verification adds (_FULL).
 _QUICK = (resources.SERVICES, resources.NETWORK_POLICIES)
 _FULL = (
     resources.DEPLOYMENTS,
@@ -54,7 +55,8 @@ _FULL = (
     resources.SECRETS,
     resources.PERSISTENT_VOLUME_CLAIMS,
 )
-# Policies explain themselves in their own words, so this only chooses the advice.
+# The verify_pods settings to suggest, by words in a refusal. Policies word their refusals freely, so a match only
+# selects the hint.
 _SETTINGS = {
     r"label": "labels",
     r"annotation": "annotations",
@@ -71,7 +73,10 @@ _MOST_CHARACTERS = 800
 
 
 class RefusedError(ScalerError):
-    """The cluster refuses test objects; ``why`` is the server's message, and ``error`` its response."""
+    """The cluster refuses test objects.
+
+    ``error`` is the API server's response, or None if scaler itself has found that a quota is too small.
+    """
 
     def __init__(self, what: str, why: str, error: KubeError | None = None) -> None:
         super().__init__(f"the {what} cannot be created: {why}", hint=_advice(what, why, error))
@@ -84,7 +89,7 @@ class NotAllowedError(RefusedError):
 
 
 def blocks_joins(error: ScalerError) -> bool:
-    """Return whether the cause of ``error`` also stops a join without tests."""
+    """Return whether the cause of ``error`` would also stop a join that skips the smoke tests."""
     return isinstance(error.error if isinstance(error, RefusedError) else error, EtcdFullError | UnauthorizedError)
 
 
@@ -95,7 +100,11 @@ def refused_pods(errors: Sequence[KubeError], separator: str = "; ") -> RefusedE
 
 
 class ScratchNamespace:
-    """The namespace of one verification: a temporary one, or that of the site's settings, which is never changed."""
+    """The namespace for the test objects of one verification.
+
+    The namespace is temporary unless verify_pods.namespace names one. A named namespace is created if it is missing,
+    but never modified or deleted.
+    """
 
     def __init__(self, kube: Kube, clock: Clock, run: str, site: VerifyPods) -> None:
         self.kube = kube
@@ -107,7 +116,7 @@ class ScratchNamespace:
         self.prefix = prefix_of(run, site)
 
     def exists(self) -> bool:
-        """Return whether the namespace exists, as far as the kubeconfig may know."""
+        """Return whether verify_pods.namespace is set and exists; assume that it exists if it cannot be read."""
         try:
             return not self.temporary and self.kube.find(resources.NAMESPACES, self.namespace) is not None
         except KubeError:
@@ -126,7 +135,8 @@ class ScratchNamespace:
     def open(self, holder: str = "", *, privileged: bool = False, dry_run: bool = False) -> None:
         """Create the namespace unless it exists; raises RefusedError.
 
-        A temporary one names its ``holder``. It allows ``privileged`` pods only if the site admits such a namespace.
+        ``holder`` identifies the verifying process in an annotation. With ``privileged``, a temporary namespace gets
+        the Pod Security level privileged, if the cluster admits that label.
         """
         if self.exists():
             return
@@ -145,7 +155,7 @@ class ScratchNamespace:
         raise kind(_NAMESPACE, _one_line(error), error)
 
     def dry_run(self, objects: Sequence[JsonObject]) -> KubeError | None:
-        """Return the error with which the server would refuse objects, or the pods that they would create."""
+        """Dry-run ``objects`` and the pods of their templates; return the API server's first refusal, or None."""
         templates = [each for each in objects if "template" in each.get("spec", {})]
         pods = [{"apiVersion": "v1", "kind": "Pod", **_with_name(each)} for each in templates]
         return self._when_settled(lambda: self._submit([*objects, *pods], dry_run=True))
@@ -157,7 +167,7 @@ class ScratchNamespace:
             raise refused_pods([error])
 
     def offer(self, objects: Sequence[JsonObject]) -> str:
-        """Create objects that a verification can do without; return why they are refused."""
+        """Create optional objects; return the reason if the cluster refuses them, else an empty string."""
         error = self._when_settled(partial(self._create_missing, objects))
         return _one_line(error) if error else ""
 
@@ -172,30 +182,30 @@ class ScratchNamespace:
         return self._submit([each for each in objects if (each["kind"], each["metadata"]["name"]) not in existing])
 
     def _submit(self, objects: Sequence[JsonObject], *, dry_run: bool = False) -> KubeError | None:
-        """Create objects; return the first refusal. One that exists has passed admission."""
+        """Create objects; return the first refusal, or None. An object that already exists counts as admitted."""
         patched = bool(self.site.spec or self.site.container)
         for each in objects:
             try:
-                # The site's patches may have unknown fields.
+                # Validate strictly if verify_pods patches the pods: a patch may have unknown fields.
                 (stored,) = self.kube.create([each], dry_run=dry_run, strict=patched)
                 if patched and dry_run and each["kind"] == "Pod":
                     self._refuse_dropped_fields(stored["spec"])
             except AlreadyExistsError:
                 continue
             except KubeError as e:
-                # A webhook with side effects makes every dry run fail, with no reason or cause of its own.
+                # Ignore that a webhook with side effects rejects every dry run. Only the message identifies this error.
                 if not (e.status == HTTPStatus.BAD_REQUEST and _NO_DRY_RUN in e.detail):
                     return e
         return None
 
     def _refuse_dropped_fields(self, spec: JsonObject) -> None:
-        """Raise KubeError for a field of the site's patches that is missing in ``spec``, where the server is silent."""
+        """Raise KubeError if an old API server has silently dropped a field of verify_pods from the pod's ``spec``."""
         dropped = [*_missing_keys(self.site.spec, spec), *_missing_keys(self.site.container, spec["containers"][0])]
         if dropped and not reached(self.kube.version(), _STRICT_SINCE):
             raise KubeError(f'unknown field "{dropped[0]}" in verify_pods')
 
     def _when_settled(self, request: Callable[[], KubeError | None]) -> KubeError | None:
-        """Repeat ``request`` while the namespace is too new for it; return its last error."""
+        """Retry ``request`` while a new namespace lacks its service account or quota status; return the last result."""
         errors = []
 
         def too_early() -> bool:
@@ -206,7 +216,7 @@ class ScratchNamespace:
         return errors[-1]
 
     def why(self, pod: JsonObject) -> str:
-        """Return the last event of a pod that is not Ready; warnings take precedence."""
+        """Return why a pod is not Ready: its failure, else its last warning, else its last event, else its phase."""
         if (status := pod.get("status", {})).get("phase") == "Failed" and status.get("reason"):
             return " ".join(f"{status['reason']}: {status.get('message', '')}".split())
         events, about = [], f"involvedObject.name={pod['metadata']['name']}"
@@ -218,17 +228,19 @@ class ScratchNamespace:
         return " ".join(f"{events[-1].get('reason')}: {events[-1].get('message')}".split())
 
     def clean_up(self, *, full: bool = False) -> str:
-        """Delete a temporary namespace, if it exists; return what prevents that, or an empty text.
+        """Delete a temporary namespace, if it exists; return why it stays Terminating, or an empty string.
 
-        In the site's namespace, delete only this run's objects: those of a smoke test, or of a ``full`` verification.
+        In the namespace that verify_pods names, delete only this run's objects. ``full`` includes the kinds of objects
+        that only a full verification creates.
         """
-        # Without a grace period, since a pod on a node that is down would stay forever.
+        # Pods are deleted without a grace period, since a pod on a node that is down would stay forever.
         if not self.temporary:
             delete = partial(self.kube.delete_all, namespace=self.namespace, labels=f"{RUN_LABEL}={self.run}")
             delete((*_FULL, *_QUICK) if full else _QUICK)
             delete(resources.PODS, grace_seconds=0)
             return ""
-        # The namespace first: until then a controller replaces its pod, which the next drain would refuse.
+        # Delete the namespace before the pods. Otherwise a controller would create new pods, which block the next
+        # drain.
         try:
             self.kube.delete(resources.NAMESPACES, [self.namespace])
         finally:
@@ -250,9 +262,10 @@ class ScratchNamespace:
         return ", ".join(found["metadata"].get("finalizers", ())) if found else ""
 
     def _finalize(self) -> str:
-        """Finish the deletion once the namespace is empty; return its name while it exists.
+        """Remove the namespace's spec.finalizers once it is empty; return its name while it exists.
 
-        That is safe, since scaler put no object of an unavailable API into it.
+        An unavailable APIService keeps Kubernetes from doing so. The removal is safe, since scaler has created no
+        object of such an API in the namespace.
         """
         found = self.kube.find(resources.NAMESPACES, self.namespace)
         if found is None:
@@ -277,7 +290,7 @@ def _one_line(error: KubeError) -> str:
 
 
 def _advice(what: str, why: str, error: KubeError | None) -> str:
-    """Return the next step for the error; only a policy's refusal depends on the object."""
+    """Return the hint for a refusal; for a refusal by a policy, the hint names the verify_pods settings to change."""
     if isinstance(error, TooManyRequestsError):
         return "the API server is overloaded: run the same command again later"
     if isinstance(error, WebhookError):
@@ -317,7 +330,7 @@ def _is_available(service: JsonObject) -> bool:
 
 
 def _missing_keys(sent: object, stored: object) -> Iterator[str]:
-    """Yield the keys in ``sent`` that ``stored`` lacks; the API server leaves out empty values, too."""
+    """Yield the keys in ``sent`` that ``stored`` lacks, except keys with empty values, which the API server omits."""
     if isinstance(sent, dict) and isinstance(stored, dict):
         for key, value in sent.items():
             yield from _missing_keys(value, stored[key]) if key in stored else [key] if value else []

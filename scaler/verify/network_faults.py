@@ -1,4 +1,4 @@
-"""Find out whose fault a failed smoke test of the network is: a connection has two ends."""
+"""Decide whether a failed smoke test of the network is the fault of the new node or of its peer."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ BETWEEN_NODES = ("reached-from-old-node", "reaches-old-node")
 _SERVICE = "service-answers"
 # Each node holds two connections to the API server for each peer.
 _AT_ONCE = 6
-# A third party for two nodes that do not reach each other.
+# If two nodes do not reach each other, a connection from each to the API's Service shows which node is faulty.
 _API = ShellCheck(
     "reaches-api",
     "node",
@@ -30,7 +30,7 @@ _API = ShellCheck(
 
 
 def is_in_doubt(result: NodeResult) -> bool:
-    """Return whether the result may be better with another peer."""
+    """Return whether the node's checks that failed or did not run might pass with another peer."""
     open_checks = {
         each.check for each in result.checks if each.outcome in {"failed", "not run"}
     } - cluster_faults.CHECKS
@@ -38,7 +38,10 @@ def is_in_doubt(result: NodeResult) -> bool:
 
 
 def recheck(verification: Verification, results: Sequence[NodeResult], peers: Sequence[str]) -> list[NodeResult]:
-    """Repeat the checks that are in doubt with each of ``peers``; a check stays failed only by its node's fault."""
+    """Return ``results`` after repeating the network checks of suspect nodes with several of ``peers``.
+
+    A check between nodes stays failed only if the fault is attributed to the verified node.
+    """
     by_node = {result.node: result for result in results}
     doubted = [result.node for result in results if is_in_doubt(result)]
     running = verification.start(list(by_node), peers, every_peer=True)
@@ -47,7 +50,7 @@ def recheck(verification: Verification, results: Sequence[NodeResult], peers: Se
     network = _Network(verification, old or new[: 2 * PEERS], new[:PEERS])
     judged = run_each(set(doubted) & set(new), lambda name: network.judge(by_node[name]), at_once=_AT_ONCE)
     by_node |= {name: result for name, result in judged.items() if not isinstance(result, ScalerError)}
-    # The Service also leads to the pods on faulty nodes, until these pods are deleted.
+    # The Service also forwards to the test pods on faulty nodes, so delete these pods before the next attempt.
     again = [name for name in new if {x.check for x in by_node[name].failed} - cluster_faults.CHECKS == {_SERVICE}]
     sound = {*again, *(peer for name in again for peer in by_node[name].peers)}
     if again and (others := [name for name in running if name not in sound]):
@@ -59,18 +62,26 @@ def recheck(verification: Verification, results: Sequence[NodeResult], peers: Se
 
 
 class _Network:
-    """The connections of nodes to their ``partners``; the ``new`` nodes can show that a partner works, too."""
+    """Tests the connections between a suspect node and the ``partners``, to find the faulty end.
+
+    A partner's network is known to work if the partner reaches another partner or one of the ``new`` nodes.
+    """
 
     def __init__(self, verification: Verification, partners: Sequence[str], new: Sequence[str]) -> None:
         self._verification, self._partners, self._new = verification, partners, new
 
     def judge(self, result: NodeResult) -> NodeResult:
-        """Return ``result`` with the checks between nodes as passed, failed or not run."""
+        """Repeat the node's checks with each partner; return ``result`` with the new outcomes.
+
+        The checks pass if any partner is reached in both directions, and fail if the node is at fault. Otherwise they
+        count as not run.
+        """
         name, unusable = result.node, self._verification.unusable
         links = self._connect(name, self._partners)
         reached = next((peer for peer, link in links.items() if _passed(link)), "")
         if not links:
-            # This raises if it is the node itself on which no check runs any more.
+            # No check could run. If exec fails on the node itself, this call raises, and the node keeps its first
+            # result.
             self._verification.run_line(_line("exec-answers"), name, name)
         if links and not reached and self._is_faulty(name, list(links)):
             return result.with_checks(next(iter(links.values())))
@@ -82,7 +93,7 @@ class _Network:
         return result.model_copy(update={"peers": (reached,) if reached else ()})
 
     def _is_faulty(self, name: str, peers: Sequence[str]) -> bool:
-        """Return whether it is the fault of ``name`` that it has a connection to none of ``peers``."""
+        """Return whether the node ``name``, which reaches none of ``peers``, is itself at fault."""
         others = [each for each in dict.fromkeys([*peers, *self._new]) if each != name]
 
         def works(peer: str) -> bool:
@@ -92,11 +103,12 @@ class _Network:
             return True
         api = run_each([name, *peers], lambda each: _passed([self._verification.run_line(_API, each, each)]))
         own, theirs = api.pop(name) is True, True in api.values()
-        # Peers that do not reach each other have a fault of their own. Against a single peer there is no evidence.
+        # If only one end reaches the API, blame the other end. Otherwise blame the node only if it has a single peer:
+        # several peers do not reach each other either, so they have a fault of their own.
         return theirs if own != theirs else len(peers) == 1
 
     def _connect(self, name: str, peers: Iterable[str]) -> dict[str, list[Result]]:
-        """Return the results of both directions, for each of the other ``peers`` on which the checks run."""
+        """Test both directions between ``name`` and each peer; omit peers with which a check cannot run."""
 
         def both(peer: str) -> list[Result]:
             found = run_each(BETWEEN_NODES, lambda check: self._verification.run_line(_line(check), name, peer))

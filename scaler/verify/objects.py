@@ -1,4 +1,4 @@
-"""Build the objects that all nodes of a verification share, and the pods of a join and of a drain."""
+"""Build the objects that all nodes of a verification share, and the test pods for joins and drains."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ def verification_namespace(run: str) -> str:
 
 
 def open_policy(place: PodPlace) -> list[JsonObject]:
-    """Return a NetworkPolicy that allows all traffic of the test pods, which the site's policies may deny."""
+    """Return a NetworkPolicy that allows all traffic of the test pods, in case the cluster denies traffic by default.
+
+    The pods of the part "guarded" are left out, since they test that NetworkPolicies are enforced.
+    """
     guarded = {"key": "part", "operator": "NotIn", "values": ["guarded"]}
     selector = {"matchLabels": place.labels, "matchExpressions": [guarded]}
     spec = {"podSelector": selector, "ingress": [{}], "egress": [{}], "policyTypes": ["Ingress", "Egress"]}
@@ -51,7 +54,7 @@ def volume_content(place: PodPlace) -> list[JsonObject]:
 
 
 def optional_services(place: PodPlace, domain: str) -> dict[str, list[JsonObject]]:
-    """Return the Services that only some checks need, by the name under which they need them."""
+    """Return the Services that only some checks use, by their name in a check's ``needs``."""
     elsewhere = {"type": "ExternalName", "externalName": f"{place.prefix}verify.{place.namespace}.svc.{domain}"}
     return {
         "affine": main_service(place, "affine", sessionAffinity="ClientIP"),
@@ -68,7 +71,7 @@ def quick_pods(place: PodPlace, **more: Any) -> list[JsonObject]:  # noqa: ANN40
 
 
 def free_pods(leaving: Iterable[str]) -> Callable[[PodPlace], list[JsonObject]]:
-    """Return a function that builds a pod that the scheduler may place on any node except those ``leaving``.
+    """Return a function that builds a test pod that the scheduler may place on any node except the ``leaving`` nodes.
 
     Several such pods are placed on different nodes if possible.
     """

@@ -1,4 +1,4 @@
-"""Build the objects that checks need on each node; a part is only created if a chosen check needs it."""
+"""Build the parts: the named sets of test objects on each node. Only parts that a chosen check needs are created."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 
 
 class NodePart(NamedTuple):
-    """A part: its name, its objects, and whether the cluster supports them.
+    """A named set of test objects for one node; ``supported`` decides whether the cluster and the node can run them.
 
-    The name of its pod is that of the part with the node's number.
+    The part's pod is named after the part and the node's number, such as main-0.
     """
 
     name: str
@@ -81,7 +81,7 @@ def _host(place: PodPlace) -> list[JsonObject]:
 
 def _switchable_container(place: PodPlace, kind: str) -> JsonObject:
     port = _READINESS_PORTS[kind]
-    # The file ``off`` decides, so that a check can change the result of the probe by a command in the container.
+    # The probe fails while /tmp/off exists, so a check can switch the container's readiness with exec.
     script = (
         f"trap 'exit 0' TERM; while :; do {_pass_probe(kind, port)}; while [ ! -e /tmp/off ]; do sleep 0.3; done; "
         f'{_fail_probe(kind)}; while [ -e /tmp/off ]; do sleep 0.3; done; [ "$p" ] && kill $p; wait; done'
@@ -97,15 +97,15 @@ def _ready(place: PodPlace) -> list[JsonObject]:
     ]
 
 
-# The kinds of probes. Each container gets ports of its own, since the containers of a pod share them.
+# The kinds of probes. Each container gets its own port, since the containers of a pod share a network namespace.
 KINDS = ("exec", "tcp", "http")
 _LIVENESS_PORTS = {"exec": 0, "tcp": 9001, "http": 9002}
 _STARTUP_PORTS = {"exec": 0, "tcp": 9003, "http": 9004}
 _READINESS_PORTS = {"exec": 0, "tcp": 9005, "http": 9006}
-# Longer than a liveness probe would take to kill the container, if no startup probe delayed it.
+# The delay of a slow start: without a startup probe, the liveness probe would kill the container in this time.
 _LATE_SECONDS = 5
-# The exit code of a container that the kubelet has terminated; none of them exits by itself. Events would show that,
-# too, but a kubelet only reports the first twenty or so for one pod, and then few.
+# The exit code with which the probe containers answer the kubelet's SIGTERM; they never exit by themselves. Events are
+# no reliable record of these kills, since a kubelet throttles a pod's events after the first twenty or so.
 TERMINATED = 7
 
 
@@ -113,7 +113,7 @@ def terminated_by_kubelet(pod: Mapping[str, Any] | None) -> set[str]:
     """Return the containers of a pod that were restarted after the kubelet had terminated them."""
     statuses = (pod or {}).get("status", {}).get("containerStatuses", ())
     ended = {each["name"]: each.get("lastState", {}).get("terminated") for each in statuses if each["restartCount"]}
-    # While a container is slow to start, the garbage collector may delete the previous one, and with it the exit code.
+    # During a slow restart, the garbage collector may delete the previous container, so a missing exit code counts too.
     return {
         name
         for name, last in ended.items()
@@ -157,7 +157,7 @@ def _late_startup(place: PodPlace, kind: str) -> JsonObject:
         f"start-{kind}",
         until_terminated(f"sleep {_LATE_SECONDS}; {_pass_probe(kind, port)}", status=TERMINATED),
         startupProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": scaled_int(60)},
-        # It would kill the container within a second if the startup probe did not delay it.
+        # This probe would kill the container within a second if the startup probe did not delay it.
         livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1},
     )
 
@@ -195,7 +195,7 @@ def _claimed(place: PodPlace) -> list[JsonObject]:
             "metadata": meta(place, "claimed"),
             "spec": claim,
         },
-        # Only the scheduler binds a claim that waits for its first consumer.
+        # The pod must pass through the scheduler, or a claim with WaitForFirstConsumer is never bound.
         pod(place._replace(bound=False), "claimed", [one], volumes=volumes),
     ]
 
@@ -266,23 +266,23 @@ PARTS = {
     for part in (
         # The pod that most checks talk to: it has limits, volumes of every simple kind, and a server.
         NodePart("main", _main),
-        # A Service of type NodePort for that pod.
+        # A Service of type NodePort for the main pod.
         NodePart("port", _port),
         # A pod that may send ICMP packets.
         NodePart("ping", _ping),
         # A pod in the network and PID namespaces of the host, to read the node's state from outside of its pods.
         NodePart("host", _host),
-        # A pod with a Service, whose containers are made unready from outside, each with another kind of probe.
+        # A pod and its Service. The pod has a container for each kind of readiness probe, which a check can make fail.
         NodePart("ready", _ready),
         # A pod of containers whose liveness and startup probes are made to fail, or to succeed late.
         NodePart("probed", _probed),
-        # A pod with a container beyond its memory limit, and one that wants more than its CPU limit.
+        # A pod with two containers: one exceeds its memory limit, the other needs more than its CPU limit.
         NodePart("limits", _limits),
         # A pod with a volume that it claims from the cluster's default StorageClass.
         NodePart("claimed", _claimed, supported=lambda facts, _: bool(facts.storage_class)),
         # A pod in a user namespace of its own.
         NodePart("mapped", _mapped, supported=lambda facts, node: node in facts.user_namespaces),
-        # A pod that only one other pod may reach, by a NetworkPolicy.
+        # A pod with a NetworkPolicy that admits only the main pod of the same node.
         NodePart("guarded", _guarded),
         # A StatefulSet of two pods, which are created one after the other and keep their names.
         NodePart("ordered", _ordered),

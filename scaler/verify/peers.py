@@ -1,4 +1,4 @@
-"""Choose the other nodes to verify a node with: they are Ready, and their kubelet answers the API servers."""
+"""Choose the peers for a node's network checks: Ready nodes whose kubelet answers the API servers."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 PEERS = 3
-# These are only tried if none of the first ones is usable.
+# The number of further nodes to try if none of the first PEERS nodes is usable.
 _MORE = 30
 _SECONDS = 5
 _PROBLEMS = {"MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"}
 
 
 class Peers(NamedTuple):
-    """The names of usable nodes, and those that are not, each with the reason and the next step.
+    """The chosen peers; ``faulty`` has a warning, with the next step, for each node whose kubelet does not answer.
 
-    The ``spare`` nodes are for the case that the first ones run no pod, or have a faulty network.
+    The ``spare`` nodes are tried if the chosen peers run no test pod, or have a faulty network.
     """
 
     names: list[str]
@@ -37,7 +37,11 @@ class Peers(NamedTuple):
 
 
 def candidates(kube: Kube, names: Sequence[str], last: Sequence[str]) -> list[Node]:
-    """Return the Nodes to choose peers for ``names`` from: the first ones by name if enough are suitable, else all."""
+    """Return the Nodes from which to choose peers for the nodes ``names``.
+
+    In a large cluster, read only the first Nodes by name and a few of the nodes in ``last``. Read all Nodes if too few
+    of the first Nodes are Ready and schedulable.
+    """
     others, limit = {*names, *last}, len(names) + len(last) + PEERS + _MORE
     first = [Node.model_validate(each) for each in kube.get(resources.NODES, limit=limit)]
     suitable = [node for node in first if node.name not in others and node.ready and not node.spec.unschedulable]
@@ -52,10 +56,10 @@ def candidates(kube: Kube, names: Sequence[str], last: Sequence[str]) -> list[No
 def choose_peers(
     kube: Kube, names: Sequence[str], existing: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
 ) -> Peers:
-    """Return up to three existing nodes, those in ``last`` after the others.
+    """Choose up to three peers for the nodes ``names``; prefer healthy, schedulable nodes that are not in ``last``.
 
-    There are several, since one of them may be down before the cluster notices it. ``hosts`` are those of the
-    inventory, if it has any.
+    Several peers are chosen, since a node may be down while it is still reported as Ready. ``hosts`` are the
+    inventory's hosts, if there are any; they serve to validate a faulty kubelet's pending certificate request.
     """
     old, deferred = [node for node in existing if node.name not in names and node.ready], set(last)
     old.sort(key=lambda node: (_has_problem(node), node.spec.unschedulable, node.name in deferred, node.name))
@@ -64,7 +68,8 @@ def choose_peers(
     for batch in (ordered[:PEERS], ordered[PEERS : PEERS + _MORE]):
         if batch and not usable:
             errors = run_each(batch, kube.within(_SECONDS).probe_kubelet)
-            # Not every kubeconfig has access to kubelets, and not every node has a kubelet.
+            # Forbidden and NotFound are no faults: not every kubeconfig may access kubelets, and not every node has a
+            # kubelet.
             faulty |= {
                 name: _cause(error)
                 for name, error in errors.items()
@@ -72,14 +77,14 @@ def choose_peers(
             }
             usable = [name for name in batch if name not in faulty][:PEERS]
     rest = [name for name in ordered if name not in usable and name not in faulty]
-    # Masters have room when all workers are full.
+    # The deferred nodes, usually masters, are the first spares: they still have room when all workers are full.
     spare = list(dict.fromkeys([*[name for name in rest if name in deferred][:PEERS], *rest]))[:_MORE]
     return Peers(usable, _explain_faults(kube, faulty, old, hosts), spare)
 
 
 def _cause(error: ScalerError) -> str:
     if isinstance(error, NoAnswerError):
-        # The API server is silent only because it waits for the kubelet.
+        # The request timed out because the API server was waiting for the kubelet.
         return f"timed out after {limit_text(_SECONDS)}; the host may be down"
     return error.detail if isinstance(error, KubeError) else error.message
 

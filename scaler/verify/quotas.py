@@ -37,7 +37,10 @@ def within(wanted: Size, ranges: Iterable[JsonObject]) -> Size:
 
 
 class Quotas:
-    """What the ResourceQuotas of a namespace have left. A dry run compares only one object at a time with them."""
+    """Tracks the remaining ResourceQuotas of a namespace while test objects are planned.
+
+    Dry runs are not enough: each compares a single object with the quotas, not the sum of all objects.
+    """
 
     def __init__(self, quotas: Sequence[JsonObject]) -> None:
         self._left = {
@@ -53,7 +56,7 @@ class Quotas:
         return bool(self._left)
 
     def take(self, objects: Sequence[JsonObject]) -> str:
-        """Reserve what ``objects`` need; return why that is not possible."""
+        """Reserve quota for ``objects``; return an empty string, or a message about the quota that is too small."""
         needed = Resources()
         for item in objects:
             needed.add(_usage(item))

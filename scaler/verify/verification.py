@@ -34,7 +34,7 @@ _NOT_TRIED = "not tried: no pod runs"
 _AT_ONCE = 64
 # Each check of a node may hold a connection to the API server.
 _NODES_AT_ONCE = 12
-# The parts that checks also use on the other nodes.
+# The parts that peers get too, besides the main pod.
 _ON_PEERS = {"port", "ping", "host"}
 
 
@@ -42,7 +42,7 @@ class Verification:
     """One run of the chosen checks, in one namespace, on one batch of nodes after the other.
 
     With ``quick``, for the smoke tests of a join, each node gets one small pod that bypasses the scheduler. A check
-    whose objects the cluster refuses is not run. ``unusable`` has the peers that could not serve, with the reason.
+    whose objects the cluster refuses is not run. ``unusable`` has the reason for each peer that could not be used.
     """
 
     _admission: Admission
@@ -61,7 +61,7 @@ class Verification:
         self._namespace = where
         self._facts = facts
         self._wanted = chosen
-        # The checks that run on this batch, and why the cluster refuses what the others need.
+        # The checks that run on this batch, and the reason for each part or shared Service that the cluster refuses.
         self._chosen = chosen
         self._refused: dict[str, str] = {}
         self._refused_services: dict[str, str] = {}
@@ -69,7 +69,7 @@ class Verification:
         self._seconds = scaled(seconds)
         self._all_peers = all_peers
         self._quick = quick
-        # The other nodes that run a pod, and the spec of each Service.
+        # The peers whose test pod is Ready, and the spec of each test Service by name.
         self._running: list[str] = []
         self._services: dict[str, dict[str, Any]] = {}
         self._places: dict[str, PodPlace] = {}
@@ -89,7 +89,8 @@ class Verification:
         self._namespace.open(holder if self._namespace.temporary else "", privileged=hosts)
         self._admission = Admission(self._namespace, self._image)
         place = self._admission.place()
-        # The Service gets two ClusterIPs wherever RequireDualStack would, and a single-stack cluster admits it too.
+        # PreferDualStack gives the Service two ClusterIPs in a dual-stack cluster, and is also valid with a single
+        # stack.
         (service,) = main_service(place, ipFamilyPolicy="PreferDualStack")
         if holder:
             service["metadata"]["annotations"][HOLDER_ANNOTATION] = holder
@@ -100,11 +101,15 @@ class Verification:
             if name in needed and (why := self._namespace.offer(objects)):
                 self._refused_services[name] = why
         if self._admission.quotas and not self._quick:
-            # Read what the shared objects have left.
+            # Read the quotas again, since the shared objects now use some of them.
             self._admission = Admission(self._namespace, self._image)
 
     def start(self, names: Sequence[str], peers: Sequence[str], *, every_peer: bool = False) -> dict[str, Peer]:
-        """Create the missing objects of ``names`` and ``peers``, wait, and return the nodes whose pod runs."""
+        """Create the missing test objects on the nodes ``names`` and ``peers``, and wait for the main pods.
+
+        One Ready peer is enough, unless ``every_peer`` is set or all peers are tested. Return the addresses of each
+        node whose main pod is Ready.
+        """
         self._deadline = self._namespace.clock.monotonic() + self._seconds
         self._snapshot = NamespaceSnapshot(self._namespace)
         self._admission.quotas.release()
@@ -124,7 +129,7 @@ class Verification:
             if each["metadata"]["name"].startswith(self._namespace.prefix)
         }
         if self.second_service_ip and not any(self._is_ready(name) and self._peer(name).second_ip for name in peers):
-            # The peer whose pod started first may be the only one without the second family.
+            # Wait for the other peers too: the first Ready peer may be the only peer without the second IP family.
             self._wait_for_pods([], peers if any(map(self._is_ready, peers)) and not every_peer else [], all)
         addresses = {name: self._peer(name) for name in (*names, *peers) if self._is_ready(name)}
         self._running = sorted(filter(addresses.__contains__, peers), key=lambda name: not addresses[name].second_ip)
@@ -170,7 +175,7 @@ class Verification:
         return results
 
     def run_line(self, check: ShellCheck, name: str, peer: str) -> Result:
-        """Run one check of ``name`` with ``peer``; raises ScalerError if it cannot run."""
+        """Run one shell check for the node ``name`` against ``peer``; raises ScalerError if the check cannot run."""
         if not (self._is_ready(name) and self._is_ready(peer)):
             raise ScalerError(f"the pod on {name} or on {peer} no longer runs")
         self._deadline = self._namespace.clock.monotonic() + self._seconds
@@ -184,7 +189,7 @@ class Verification:
         self._namespace.kube.delete(resources.PODS, pods, namespace=self._namespace.namespace, grace_seconds=0)
 
     def end(self, names: Sequence[str]) -> None:
-        """Delete the objects of a batch, so that the next one has enough resources."""
+        """Delete the workloads and Services of the nodes ``names``, to free resources for the next batch."""
         numbers = ",".join(str(self._places[name].number) for name in names)
         self._namespace.kube.within(checks.DELETION_SECONDS).delete_all(
             (resources.DEPLOYMENTS, resources.STATEFUL_SETS, resources.PODS, resources.SERVICES),
@@ -195,14 +200,17 @@ class Verification:
         )
 
     def _place_nodes(self, names: Sequence[str]) -> None:
-        """Give each new node its number, and read its taints."""
+        """Assign a number to each node that is new to this verification, and read the node's taints."""
         new = [name for name in names if name not in self._places]
         taints = {node.name: taints_of(node) for node in nodes(self._namespace.kube, new)} if new else {}
         for name in new:
             self._places[name] = self._admission.place(name, len(self._places), taints.get(name, ()), bound=self._quick)
 
     def _main_pods(self, names: Sequence[str], peers: Sequence[str]) -> tuple[list[dict[str, Any]], list[str]]:
-        """Return the main pods, and the peers that get one; raises RefusedError if no check can run."""
+        """Return the main part's objects for all nodes, and the peers whose main pod is admitted.
+
+        Raises RefusedError if the pod of a verified node, or of a required peer, is refused.
+        """
         build = quick_pods if self._quick else PARTS["main"].objects
         pods = [item for name in names for item in self._admission.admit(build, self._places[name])]
         admitted: list[str] = []
@@ -218,7 +226,7 @@ class Verification:
         return pods, admitted
 
     def _other_parts(self, names: Sequence[str], peers: Sequence[str]) -> list[dict[str, Any]]:
-        """Choose the checks whose parts the cluster admits on all nodes, and return these parts."""
+        """Choose the checks whose parts are admitted on all nodes; return the objects of these parts, except "main"."""
         self._refused = dict(self._refused_services)
         needed = {part for check in self._wanted for part in _parts_of(check)} - {"main"}
         objects = {}
@@ -246,7 +254,10 @@ class Verification:
     def _wait_for_pods(
         self, names: Sequence[str], peers: Sequence[str], enough: Callable[[Iterable[bool]], bool]
     ) -> None:
-        """Wait for the pods that checks connect to, unless they have failed: on ``names``, and on ``enough`` peers."""
+        """Wait until the test pods are Ready on all of ``names``, and on ``enough`` (any or all) of ``peers``.
+
+        A node whose main pod has failed is not waited for.
+        """
         hosts = any("host" in _parts_of(check) for check in self._chosen)
 
         def states(on: Sequence[str]) -> list[bool]:
@@ -261,7 +272,10 @@ class Verification:
         return dict((self._snapshot.pod(self._places[name].name("main")) or {}).get("status", {}))
 
     def _is_full(self, name: str) -> bool:
-        """Return whether other pods took the room of the test pod, as Pending pods do on a node without a cordon."""
+        """Return whether the kubelet rejected the test pod because other workloads have filled the node.
+
+        Pending pods can fill a node that joins without a cordon. DaemonSet pods alone do not make a node full.
+        """
         if not self._status(name).get("reason", "").startswith("OutOf"):
             return False
         try:
@@ -324,7 +338,7 @@ class Verification:
 
     def _run_checks(self, context: NodeTestContext) -> list[Result]:
         results: list[Result] = []
-        # Large packets are sent first: later, the kernel knows the path MTU.
+        # The MTU checks run first: after other traffic, the kernel knows the path MTU, which would hide a mismatch.
         for first in (True, False):
             with Threads(_AT_ONCE) as pool:
                 shell_checks = [pool.submit(self._run_side, context, side, first=first) for side in SIDES]
@@ -336,7 +350,7 @@ class Verification:
         return results + [_run_api_check(each, context) for each in last]
 
     def _run_side(self, context: NodeTestContext, side: Side, *, first: bool) -> list[Result]:
-        """Run the lines of one side; those for the peers' side run on each peer."""
+        """Run the shell checks of one side: on the verified node, or on its peers."""
         lines = checks.lines(self._chosen, side, first=first)
         if not lines:
             return []
@@ -347,13 +361,13 @@ class Verification:
         if self._running and not self._all_peers:
             return self._run_on_any(context, lines, part, dict.fromkeys([*peers, *self._running]))
         by_peer = [self._run_lines(context, lines, self._places[name].name(part), name) for name in peers]
-        # If there is no pod to run them in, the lines themselves have the reason.
+        # Without a peer, each check reports that it does not apply.
         return _worst(by_peer) if by_peer else checks.results(lines, "", context.target)
 
     def _run_on_any(
         self, context: NodeTestContext, lines: Sequence[ShellCheck], part: str, peers: Iterable[str]
     ) -> list[Result]:
-        """Run lines on the first of ``peers`` where that works: a fault of theirs is not one of the verified node."""
+        """Run shell checks on the first of ``peers`` where exec works, so that a faulty peer does not fail the node."""
         failures = []
         for name in peers:
             try:
@@ -369,7 +383,7 @@ class Verification:
     def _run_lines(
         self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str, peer: str = ""
     ) -> list[Result]:
-        """Run lines in a pod; if that fails, they have failed, and the reason names the ``peer``."""
+        """Run shell checks in ``pod``; if exec fails, report them as failed, and name the ``peer`` in the reason."""
         try:
             return self._run_script(context, lines, pod)
         except ScalerError as e:
@@ -380,7 +394,7 @@ class Verification:
             return [_with_reason(each, why) if each.outcome == "failed" else each for each in results]
 
     def _run_script(self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str) -> list[Result]:
-        """Return the results of lines in a pod; raises ScalerError if they cannot run there."""
+        """Run shell checks in ``pod`` and return their results; raises ScalerError if they cannot run there."""
         script = checks.script(lines, context.target)
         if script == "true":
             return checks.results(lines, "", context.target)
@@ -400,19 +414,19 @@ def reasons(result: NodeResult) -> str:
 
 
 def _parts_of(check: Check) -> set[str]:
-    """Return the parts that a check needs on its node, and the shared Services."""
+    """Return the names of the parts and shared Services that a check needs."""
     part = {SIDES[check.side][0]} if isinstance(check, ShellCheck) else set()
     return {*check.needs, *part}
 
 
 def _others(name: str, names: Sequence[str]) -> list[str]:
-    """Return the other ``names``, beginning with those after ``name``, so that each node gets another peer."""
+    """Return ``names`` without ``name``, rotated to begin after it, so that each node gets a different first peer."""
     at = names.index(name) if name in names else 0
     return [each for each in (*names[at:], *names[:at]) if each != name]
 
 
 def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
-    # Checks run in parallel, and each has its own waits.
+    # Checks run in parallel, so each gets a copy of the context to record its own timeout.
     context, began = copy(context), context.clock.monotonic()
     try:
         result = check.inspect(context)
@@ -432,7 +446,7 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
 
 
 def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
-    """Return the results if a node's main pod does not run: all checks have failed, and one of them has the reason."""
+    """Return a failure for each check of a node whose main pod does not run; the most basic check has the reason."""
     explained = checks.most_basic(chosen)
     text = f"the pod does not run after {limit_text(min(scaled(START_SECONDS), seconds))}: {why}"
     return [
@@ -446,7 +460,7 @@ def _all_not_run(chosen: Sequence[Check], why: str) -> list[Result]:
 
 
 def _without_peer(result: Result) -> Result:
-    """Return a check between nodes as not run: the cluster has other nodes, but none of them runs a test pod."""
+    """Change a result that lacked a peer to "not run": the cluster has other nodes, but none runs a test pod."""
     needs_peer = result.outcome == "not there" and result.reason == checks.OTHER_NODE.what
     return result.model_copy(update={"outcome": "not run", "reason": NO_PEER}) if needs_peer else result
 
@@ -456,6 +470,6 @@ def _with_reason(result: Result, why: str) -> Result:
 
 
 def _worst(by_peer: Sequence[Sequence[Result]]) -> list[Result]:
-    """Return one result for each check from the results of all peers; it has failed if it failed on one of them."""
+    """Return the worst result of each check over all peers."""
     order = {"failed": 0, "not there": 1, "passed": 2}
     return [min(each, key=lambda result: order[result.outcome]) for each in zip(*by_peer, strict=True)]

@@ -1,1 +1,1 @@
-"""Predict a drain from the API: what happens to each pod, where there is room for it, and what prevents it."""
+"""Predict a drain from the API's objects: each pod's fate, the nodes with room for the pods, and the obstacles."""

@@ -1,4 +1,4 @@
-"""The annotations with which people tell the Cluster Autoscaler and Karpenter what they may disrupt."""
+"""Respect the annotations that protect nodes and pods from the Cluster Autoscaler and Karpenter."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
 
 
 def of_node(node: Node) -> Iterator[Obstacle]:
-    """Yield the annotations that protect ``node``."""
+    """Yield an obstacle for each annotation that protects ``node`` from removal."""
     for key in (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT):
         if found := _unless(node.metadata.annotations, key, "false"):
             yield Obstacle(node.name, Cause.protected, f"the Node ({found})")
 
 
 def of_pod(pod: Pod) -> Iterator[Obstacle]:
-    """Yield the annotation with which ``pod`` protects its node.
+    """Yield an obstacle if an annotation of ``pod`` protects the pod's node from removal.
 
-    As in the two autoscalers, a DaemonSet's pod or a static pod can do that only with Karpenter's annotation.
+    As in the two autoscalers, only Karpenter's annotation counts on a DaemonSet's pod or a static pod.
     """
     annotations = pod.metadata.annotations
     if not annotations or pod.finished or pod.metadata.deleted:
@@ -45,7 +45,10 @@ def of_pod(pod: Pod) -> Iterator[Obstacle]:
 
 
 def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Drain) -> Iterator[Obstacle]:
-    """Yield what the options in ``drain`` do not allow for ``leaving``; ``pods`` has the same pods by their keys."""
+    """Yield the obstacles to evicting the ``leaving`` pods with the options in ``drain``.
+
+    ``pods`` has the API object of each leaving pod, by NAMESPACE/NAME.
+    """
     for each in leaving:
         if drain.respect_annotations:
             yield from of_pod(pods[each.key])
@@ -53,7 +56,10 @@ def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Dr
 
 
 def without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
-    """Return ``leaving`` without the losses that the pod's annotations accept; a persistent volume is never one."""
+    """Return ``leaving`` without the losses that the pod's safe-to-evict annotations accept.
+
+    The annotations can accept the loss of emptyDirs and of the pod itself, but never the loss of a persistent volume.
+    """
     annotations = pod.metadata.annotations
     if SAFE_TO_EVICT not in annotations and SAFE_VOLUMES not in annotations:
         return leaving
@@ -66,6 +72,6 @@ def without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
 
 
 def _unless(annotations: Mapping[str, str], key: str, harmless: str) -> str:
-    """Return KEY=VALUE unless the annotation is missing or ``harmless``: an unknown value protects, too."""
+    """Return KEY=VALUE if the annotation is set to any value but ``harmless``, else an empty string."""
     value = annotations.get(key, harmless)
     return "" if value.strip().lower() == harmless else f"{key}={value}"

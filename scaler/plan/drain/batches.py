@@ -24,11 +24,14 @@ def split(names: Sequence[str], conflicts: Callable[[Sequence[str]], bool]) -> l
 
 
 def for_reboot(names: Sequence[str], pods: Sequence[Leaving]) -> list[list[str]]:
-    """Split a batch, so that a workload with a pod that waits for its node has no pod on the group's other nodes."""
+    """Split a batch into groups of nodes that can reboot together.
+
+    If a pod of a workload fits on no other node, no group has more than one of that workload's nodes.
+    """
     nodes = {(pod.namespace, pod.owner): set[str]() for pod in pods if pod.pending}
     for pod in pods:
         if pod.fate is not Fate.finished and (pod.namespace, pod.owner) in nodes:
             nodes[pod.namespace, pod.owner].add(pod.node)
-    # A pod that cannot return to its node may fit on another node of the batch.
+    # A node whose pod cannot return reboots alone, since the pod may fit on another node of the batch.
     alone = {pod.node for pod in pods if pod.pending and not pod.returns}
     return split(names, lambda group: bool(alone & {*group}) or any(len(n & {*group}) > 1 for n in nodes.values()))

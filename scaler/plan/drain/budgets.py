@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class Blocked(NamedTuple):
-    """Why ``budget`` keeps ``pod`` on its node; unless that is ``final``, waiting can help."""
+    """A pod whose eviction a PodDisruptionBudget blocks; ``final`` means that waiting does not help."""
 
     pod: Pod
     budget: Budget
@@ -21,8 +21,11 @@ class Blocked(NamedTuple):
 
 
 def find_blocked(budgets: Sequence[Budget], evicted: Sequence[Pod], lost: Collection[str]) -> Iterator[Blocked]:
-    """Yield the ``evicted`` pods that a budget holds; those whose keys are in ``lost`` get no healthy replacement."""
-    # The API evicts pods that have not started whatever their budgets allow.
+    """Yield the ``evicted`` pods whose eviction a budget blocks.
+
+    ``lost`` has NAMESPACE/NAME of the pods that get no healthy replacement.
+    """
+    # The API evicts Pending pods regardless of their budgets.
     running = [pod for pod in evicted if pod.status.phase != "Pending"]
     guards = {pod.key: [budget for budget in budgets if budget.guards(pod)] for pod in running}
     for pod in running:
@@ -33,7 +36,7 @@ def find_blocked(budgets: Sequence[Budget], evicted: Sequence[Pod], lost: Collec
     for budget in {each[0].key: each[0] for each in guards.values() if len(each) == 1}.values():
         held = [pod for pod in running if guards[pod.key] == [budget] and not _is_exempt(budget, pod)]
         never = _never(budget, sum(pod.key in lost and pod.ready for pod in held))
-        # The operator that owns a budget may move the pod, or change the budget, once the node is cordoned.
+        # A controller that owns the budget may move the pod, or change the budget, once the node is cordoned.
         final = bool(never) and not budget.metadata.owners
         if never or (budget.current and not budget.status.allowed):
             reason = never or f"{budget.display_name} allows no eviction at the moment"
@@ -47,7 +50,10 @@ def _is_exempt(budget: Budget, pod: Pod) -> bool:
 
 
 def _never(budget: Budget, lost: int) -> str:
-    """Return why the budget does not allow the evictions even if all its pods are healthy; else ""."""
+    """Return why the budget blocks the evictions even if all its pods are healthy; empty if it does not.
+
+    ``lost`` is the number of the budget's Ready pods that are evicted and get no replacement.
+    """
     name, status = f"PodDisruptionBudget {budget.key}", budget.status
     if budget.error:
         return f"{name} cannot count its pods: {budget.error}"

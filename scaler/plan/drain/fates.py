@@ -1,4 +1,4 @@
-"""Sort the pods of nodes that are removed by what happens to them, and find the data that is lost with the nodes."""
+"""Classify the pods of leaving nodes by their fate in a drain, and find the data that is lost with the nodes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def describe_finalizers(node: Node) -> str:
-    """Return the finalizers of ``node``, with the command that removes them; empty if it has none."""
+    """Return a warning about the finalizers of ``node``, with the command that removes them; empty if it has none."""
     names = node.metadata.finalizers
     if not names:
         return ""
@@ -31,7 +31,7 @@ def describe_finalizers(node: Node) -> str:
 
 
 def stranded_claims(workload: Workload, names: Collection[str]) -> dict[str, str]:
-    """Return the claims whose volume only the nodes called ``names`` can use, each with one of these nodes.
+    """Map each claim whose volume only the nodes ``names`` can use to the first such node.
 
     The claims of ephemeral volumes are left out, since they are deleted with their pods in any case.
     """
@@ -49,12 +49,12 @@ def stranded_claims(workload: Workload, names: Collection[str]) -> dict[str, str
 
 
 def local_claims(workload: Workload, claims: Iterable[str]) -> set[str]:
-    """Return those of the stranded ``claims`` whose data is on a node."""
+    """Return the ``claims`` whose data is stored on a node, not in a zonal volume."""
     return {claim for claim in claims if not workload.by_claim[claim].zonal}
 
 
 def classify_pods(pods: Sequence[Pod], local: Collection[str], jobs: Sequence[BatchJob] = ()) -> tuple[Leaving, ...]:
-    """Return what happens to each of ``pods``; ``local`` are the claims whose data is on their nodes."""
+    """Return the fate and the lost data of each pod; ``local`` are the claims whose data is on the leaving nodes."""
     evicted = Counter(pod.owner.uid for pod in pods if pod.owner and not (pod.finished or pod.metadata.deleted))
     by_uid = {job.metadata.uid: job for job in jobs}
     found = (_leaving(pod, local, _why_once(pod, by_uid, evicted)) for pod in pods)

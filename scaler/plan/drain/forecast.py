@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Forecast(NamedTuple):
-    """What happens to each pod, and the ``obstacles`` that the drain's options do not allow."""
+    """The predicted fate of each pod, and the ``obstacles`` that prevent the drain with its current options."""
 
     pods: tuple[Leaving, ...] = ()
     obstacles: tuple[Obstacle, ...] = ()
@@ -35,9 +35,9 @@ class Forecast(NamedTuple):
 
 
 def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joining: bool = False) -> Forecast:
-    """Return the forecast for the nodes called ``names``; their pods are packed into the other nodes that were read.
+    """Predict the drain of the nodes ``names``; their pods are packed into the other nodes whose pods were read.
 
-    With ``joining`` a node is added before the drain. Its size is not known, so no pod is packed.
+    ``joining`` means that a new node is added before the drain. The new node's size is not known, so no pod is packed.
     """
     pods = {pod.key: pod for name in names for pod in workload.pods[name]}
     stranded = {} if drain.nodes_return else fates.stranded_claims(workload, names)
@@ -59,7 +59,8 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
         if claim in local and not drain.delete_emptydir_data:
             found.append(Obstacle(node, Cause.data, volume))
         warnings.append(f"{node}: no node that stays can use {volume}")
-    # The option for the loss of a local volume covers its pod. A pod that is down already blocks no replacement.
+    # A pod that loses a local volume needs only --delete-emptydir-data, not --allow-pending too. A pod that is already
+    # down does not block the replacement of its node.
     missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
     for pod in (pod for pod in missing if pods[pod.key].working or not joining):
         if drain.nodes_return and not pod.returns and pods[pod.key].working:
@@ -88,7 +89,7 @@ def _return_hint(workload: Workload, pod: Pod) -> str:
 def _placed(
     workload: Workload, names: Collection[str], leaving: Sequence[Leaving], pods: Mapping[str, Pod], *, joining: bool
 ) -> tuple[Leaving, ...]:
-    # Only a StatefulSet waits with the replacement until a terminating pod has ended.
+    # A terminating pod has been replaced already, except in a StatefulSet, which waits until the old pod is deleted.
     moving = [
         pods[pod.key]
         for pod in leaving

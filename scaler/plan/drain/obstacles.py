@@ -1,4 +1,4 @@
-"""What prevents a drain, and the options that allow it."""
+"""Describe the obstacles that prevent a drain, and the options that override them."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Drain
     from scaler.plan.pods import Leaving
 
-# Of each cause, a message names no more pods than this.
+# The maximum number of pods that a message lists for one node and cause.
 _NAMED = 20
 
 
 class Cause(Enum):
-    """Why a drain is refused: a heading for the message, and the option that allows it, if there is one."""
+    """Why a drain is refused: a heading for the message, and the option, if any, that overrides the refusal."""
 
     bare = ("no controller starts these again", "--force")
     once = ("these run once, and their work is lost", "--force")
@@ -37,7 +37,7 @@ class Cause(Enum):
 
 
 class Obstacle(NamedTuple):
-    """One pod or volume, with its details, that keeps ``node`` from being drained; ``remedy`` is a next step."""
+    """A reason why ``node`` cannot be drained; ``subject`` describes the pod or volume, ``remedy`` the next step."""
 
     node: str
     cause: Cause
@@ -51,7 +51,7 @@ class Obstacle(NamedTuple):
 
 
 def of_pods(pods: Iterable[Leaving], drain: Drain) -> Iterator[Obstacle]:
-    """Yield the losses of ``pods`` that the options in ``drain`` do not allow."""
+    """Yield an obstacle for each loss of a pod or its data that the options in ``drain`` do not allow."""
     for pod in pods:
         if pod.fate is Fate.bare and not drain.force:
             yield Obstacle(pod.node, Cause.bare, pod.key)
@@ -72,7 +72,7 @@ def as_lines(obstacles: Sequence[Obstacle]) -> list[str]:
 
 
 def options(obstacles: Sequence[Obstacle]) -> str:
-    """Return the options that allow ``obstacles``, as far as any do."""
+    """Return the command-line options that override ``obstacles``; some obstacles have no such option."""
     return " ".join(dict.fromkeys(each.cause.option for each in obstacles if each.cause.option))
 
 

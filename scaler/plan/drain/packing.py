@@ -1,7 +1,8 @@
 """Pack pods into the free resources of nodes.
 
-The scheduler places one pod after the other, and never moves one. So there are three verdicts: no distribution of the
-pods exists (``Packing.impossible``), they fit whichever nodes the scheduler picks (``is_certain``), or neither.
+The scheduler places pods one at a time, and never moves a placed pod. So there are three verdicts: no distribution of
+the pods exists (``Packing.impossible``), the pods fit whichever nodes the scheduler picks (``is_certain``), or neither
+is known.
 """
 
 from __future__ import annotations
@@ -20,9 +21,10 @@ _MOST_PODS, _MOST_STEPS = 300, 100_000
 
 
 class PodGroup(NamedTuple):
-    """Pods with the same ``requests``, and the ``nodes`` that accept them and have room for at least one.
+    """Pods with the same ``requests``, and the ``nodes`` that accept the pods and have room for at least one pod.
 
-    If there are more such nodes than pods in all groups, that number of them is enough: one is always left untouched.
+    ``nodes`` may be cut off at the total number of pods in all groups: with that many nodes, each pod finds a node that
+    no other pod has taken.
     """
 
     pods: tuple[str, ...]
@@ -31,7 +33,7 @@ class PodGroup(NamedTuple):
 
 
 class Packing(NamedTuple):
-    """The node of each pod that was placed; ``impossible`` means that no distribution has a node for all of them."""
+    """The node of each pod that was placed; ``impossible`` means that no distribution places all pods."""
 
     nodes: dict[str, str]
     impossible: bool = False
@@ -42,7 +44,7 @@ class _UndecidedError(Exception):
 
 
 def pack(groups: Sequence[PodGroup], free: Mapping[str, Room]) -> Packing:
-    """Find a node for each pod of ``groups``, or for as many as a first fit places."""
+    """Find a node for each pod of ``groups``; if that fails, return the partial result of first-fit packing."""
     total = sum(len(group.pods) for group in groups)
     order = sorted(groups, key=lambda group: (len(group.nodes), _places(group, free)))
     placed = _first_fit(order, free)
@@ -65,8 +67,9 @@ def is_certain(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, R
     own = set(group.nodes)
     rivals = (each for each in groups if len(each.nodes) >= total or not own.isdisjoint(each.nodes))
     others = [each.requests for each in rivals for pod in each.pods if pod != group.pods[0]]
-    # To fill a node, the other pods must take more of one resource than this pod leaves of it. Their requests limit the
-    # number of nodes that they can fill, and so does the number of pods that each node takes at least.
+    # To block a node, the other pods must use so much of one resource that this pod no longer fits. Two bounds limit
+    # how many nodes they can block: the sum of their requests, and their count, since blocking each node takes a
+    # minimum number of pods. This pod is sure to fit if either bound is below the number of its nodes.
     by_requests, fewest = 0, dict.fromkeys(own, total)
     for name, value in group.requests.items():
         largest = list(accumulate(sorted((each[name] for each in others), reverse=True), initial=0))
@@ -99,7 +102,7 @@ def _first_fit(groups: Sequence[PodGroup], free: Mapping[str, Room]) -> dict[str
 
 
 def _overfull(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> bool:
-    """Return whether the nodes of ``group`` are too small for the pods that have no other nodes."""
+    """Return whether the nodes of ``group`` lack room for the pods, of any group, that can run only on these nodes."""
     own, requested, larger = set(group.nodes), Resources(), 0
     for each in groups:
         if own.issuperset(each.nodes):
@@ -110,7 +113,7 @@ def _overfull(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, Ro
 
 
 class _Search:
-    """Try all distributions, except those that differ only by equal pods or equal nodes."""
+    """A backtracking search over all distributions of pods, which skips permutations of equal pods or equal nodes."""
 
     def __init__(self, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> None:
         self._pods = [(pod, group) for group in groups for pod in group.pods]
@@ -120,7 +123,10 @@ class _Search:
         self._steps = 0
 
     def run(self, at: int = 0, first: int = 0) -> dict[str, str] | None:
-        """Return the nodes of the pods from number ``at`` on, which skips the ``first`` nodes of its group."""
+        """Place the pods from index ``at`` on; return the node of each pod, or None if the pods do not fit.
+
+        The pod at ``at`` tries its group's nodes from index ``first`` on, so equal pods are placed in one order only.
+        """
         if at == len(self._pods):
             return {}
         pod, group = self._pods[at]

@@ -1,4 +1,4 @@
-"""Find a node that stays for each pod that is created again, or the reason why there is none."""
+"""Find a remaining node for the replacement of each evicted pod, or the reason why no node fits."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _NAMED = 3
 
 
 class PodPlacement(NamedTuple):
-    """A node with room for a pod; ``pending`` is why there is none, ``tight`` that other pods may take the room."""
+    """The predicted placement of a pod: a ``node`` with room, or in ``pending`` the reason why no node fits.
+
+    ``tight`` means that the pod is not sure to fit, since other evicted pods may take the room first.
+    """
 
     node: str = ""
     pending: str = ""
@@ -28,7 +31,7 @@ class PodPlacement(NamedTuple):
 
 
 def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> dict[str, PodPlacement]:
-    """Return the place of each of ``pods`` by its key; the pods of the ``staying`` nodes must be in ``workload``."""
+    """Return each pod's placement by NAMESPACE/NAME; ``workload`` must have the pods of the ``staying`` nodes."""
     alike: dict[str, list[Pod]] = {}
     for pod in pods:
         spec, volumes = pod.spec, [workload.by_claim.get(claim) for claim in pod.claims]
@@ -72,7 +75,7 @@ def _lack(requests: Resources, room: Room) -> str:
 
 
 def _summary(reasons: Mapping[str, str]) -> str:
-    """Return the reasons of all nodes, each with the first names of those to which it applies."""
+    """Return one line that groups the nodes by their reason, and names the first few nodes of each group."""
     nodes: dict[str, list[str]] = {}
     for name, reason in reasons.items():
         nodes.setdefault(reason, []).append(name)

@@ -19,12 +19,12 @@ _CORDONED = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 
 
 class PodRules:
-    """The rules of one pod, in a cluster in which only the nodes ``staying`` are left."""
+    """The scheduling constraints of one pod, in a cluster that has only the ``staying`` nodes."""
 
     def __init__(self, workload: Workload, pod: Pod, staying: Sequence[Node]) -> None:
         self._pod = pod
         self._volumes = [workload.by_claim[claim] for claim in pod.claims if claim in workload.by_claim]
-        # The topology domains, as label and value, that have a pod from which this one must keep away.
+        # The topology domains, as label and value, that the pod's anti-affinity rules out because of the pods there.
         self._taken = {
             (term.topology, node.metadata.labels[term.topology])
             for term in pod.spec.affinity.apart
@@ -52,10 +52,10 @@ class PodRules:
 
 
 def requests(workload: Workload, pod: Pod) -> Resources:
-    """Return what ``pod`` needs of another node.
+    """Return the resources that ``pod`` needs on another node.
 
-    A resource that its own node does not report is handed out by something other than the scheduler. Pods that must not
-    share a node request a resource that each node has once.
+    A resource that the pod's current node does not report is left out, since the scheduler does not manage it.
+    Anti-affinity between replicas is modelled as a request for an artificial resource of which each node has one unit.
     """
     reported = {"pods", *workload.by_name[pod.spec.node].status.allocatable}
     needs = {name: value for name, value in pod.requests.items() if name in reported or name.startswith(HOST_PORT)}
@@ -66,7 +66,7 @@ def requests(workload: Workload, pod: Pod) -> Resources:
 
 
 def not_evaluated(pod: Pod) -> str:
-    """Return a rule of ``pod`` that may keep it Pending, and that scaler does not evaluate fully; else ""."""
+    """Return the name of a scheduling constraint of ``pod`` that scaler does not evaluate fully; empty if none."""
     spec = pod.spec
     rules = (
         (spec.affinity.near, "pod affinity"),
@@ -83,7 +83,7 @@ def tolerates_cordon(pod: Pod) -> bool:
 
 
 def return_hint(pod: Pod, node: Node) -> str:
-    """Return what an operator must do before ``node`` accepts ``pod`` again after a reboot; empty if nothing."""
+    """Return the operator's steps that let ``pod`` run on ``node`` again after a reboot; empty if none are needed."""
     name, spec, steps = node.name, pod.spec, []
     if node.spec.unschedulable and not tolerates_cordon(pod):
         steps.append(f"{name} is cordoned: scaler kubectl -- uncordon {name}")

@@ -1,6 +1,6 @@
-"""Choose nodes by their health, failure domains and costs, and turn the choice into the sizing of a plan.
+"""Choose the nodes to remove by their health, failure domains and drain costs, and record the choice in the plan.
 
-The same state always leads to the same choice. The forecast of all chosen nodes together has no obstacle.
+The same state always leads to the same choice. The chosen nodes can be drained together without an obstacle.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from scaler.plan.standby import Sizing
 
 
-# The search ends once the forecasts that try single nodes had this many pods in all: after some seconds.
+# The search's budget, which lasts some seconds: the total number of pods in the forecasts that try a single node.
 _EFFORT = 40_000
-# In a forecast that finds no room, this many nodes count as one pod.
+# A forecast that finds no room examines every node, so nodes count towards _EFFORT too: this many equal one pod.
 _NODES_PER_POD = 5
 _HEALTH = ("its machine does not run", "it is not Ready", "it is cordoned")
 _TIGHT = "its pods fit on the other nodes only if the scheduler distributes them well"
@@ -34,7 +34,10 @@ _NOT_TRIED = "not tried: the pods of many cheaper nodes found no room"
 
 
 class Candidate(NamedTuple):
-    """A node of the pool, or a machine without one; ``stays`` is why it may not leave, whatever runs on it."""
+    """A node of the pool, or a machine without a Node.
+
+    ``stays`` is set if the candidate must not be removed regardless of its pods.
+    """
 
     name: str
     domain: str | None = None
@@ -44,10 +47,10 @@ class Candidate(NamedTuple):
 
 
 class ChoiceRules(NamedTuple):
-    """What limits the choice: the options of the drain, and the ``minimums`` of pools.
+    """The limits of the choice: the options of the drain, and the minimum size of each pool.
 
-    With ``domains_first`` even domains matter more than the health of nodes. With ``cautious`` the pods must fit
-    whichever nodes the scheduler picks.
+    With ``domains_first``, balancing the failure domains matters more than removing unhealthy nodes first. With
+    ``cautious``, the pods must fit whichever nodes the scheduler picks.
     """
 
     drain: Drain
@@ -57,9 +60,10 @@ class ChoiceRules(NamedTuple):
 
 
 class Choice(NamedTuple):
-    """Why each of the ``chosen`` nodes leaves, in order, and why others were ``passed_over``.
+    """The ``chosen`` nodes, in order, and the nodes that were ``passed_over``, each with the reason.
 
-    ``blocked`` means that pods, volumes or annotations keep some of them; ``options`` of the drain would allow some.
+    ``blocked`` means that pods, volumes or annotations prevent the removal of some nodes. ``options`` are the
+    command-line options that would override some of these obstacles.
     """
 
     chosen: dict[str, str]
@@ -88,11 +92,15 @@ class _Search:
         self._effort = 0
 
     def run(self, count: int, *, certain: bool) -> Choice:
-        """Forecast as many nodes at once as possible; a binary search finds the first one without room."""
+        """Choose up to ``count`` nodes; with ``certain``, their pods must fit whichever nodes the scheduler picks.
+
+        Each forecast tries as many nodes as possible. If a batch fails, a binary search finds the first node that must
+        stay.
+        """
         chosen: dict[str, str] = {}
         found = list(self._protected)
         passed_over = {each.name: each.stays for each in self._candidates if each.stays} | _by_node(found)
-        # ``too_many`` of the next nodes are known to fail together.
+        # ``too_many`` is a number of next nodes that are known not to drain together; 0 if no such number is known.
         step, too_many, self._effort = count, 0, 0
         while len(chosen) < count and (batch := self._next(chosen, passed_over, min(step, count - len(chosen)))):
             if self._effort > _EFFORT:
@@ -123,12 +131,12 @@ class _Search:
         return result
 
     def _blocking(self, found: Sequence[Obstacle], batch: Collection[str]) -> list[Obstacle]:
-        """Return those of the obstacles ``found`` for which it is clear which node of ``batch`` must stay."""
+        """Return the obstacles that can be attributed to a specific node of ``batch``, which then must stay."""
         if own := [each for each in found if each.node in batch and each.cause is not Cause.room]:
             return own
         if len(batch) == 1:
             return [each._replace(node=next(iter(batch))) for each in found]
-        # Pods that fit nowhere even if their node alone leaves.
+        # Forecast each affected node alone, to find pods that fit nowhere even if no other node leaves.
         result: list[Obstacle] = []
         for name in dict.fromkeys(each.node for each in found if each.node in batch):
             if self._effort > _EFFORT or not (alone := self._forecast([name], counts=True).obstacles):
@@ -137,7 +145,10 @@ class _Search:
         return result
 
     def _next(self, chosen: Mapping[str, str], passed_over: dict[str, str], count: int) -> dict[str, str]:
-        """Return the next ``count`` nodes with their reasons; pass over those whose pool is at its minimum."""
+        """Return the next ``count`` nodes to try, with the reason for each.
+
+        A node whose pool is already at its minimum size is added to ``passed_over``.
+        """
         staying = [each for each in self._candidates if each.name not in chosen]
         domains, sizes = Counter(each.domain for each in staying), Counter(each.pool for each in staying)
         queues: dict[str | None, list[Candidate]] = {}
@@ -202,9 +213,9 @@ def _by_node(found: Iterable[Obstacle]) -> dict[str, str]:
 
 
 def apply_choice(sizing: Sizing, choice: Choice, *, partial: bool) -> Sizing:
-    """Return ``sizing`` with the ``choice``; with ``partial`` that may have fewer nodes than requested, but not none.
+    """Return ``sizing`` with the chosen nodes; ``partial`` accepts fewer nodes than requested, but at least one.
 
-    Raises PreflightError if pods or annotations keep nodes, and GuardError if only the inventory does.
+    With too few nodes, raises PreflightError if pods or annotations block a removal, and GuardError otherwise.
     """
     count, found = sizing.before - sizing.wanted, len(choice.chosen)
     changes = {"short": count - found, "chosen": choice.chosen, "passed_over": choice.passed_over}

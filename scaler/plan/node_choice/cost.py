@@ -1,4 +1,4 @@
-"""What it costs to drain a node, as far as the node's own pods and volumes show it."""
+"""Estimate the cost of draining a node from the node's own pods and volumes."""
 
 from __future__ import annotations
 
@@ -18,10 +18,11 @@ if TYPE_CHECKING:
 
 
 class Cost(NamedTuple):
-    """The cost of a drain; an earlier field weighs more than all later ones.
+    """The cost of a drain; an earlier field weighs more than all later fields.
 
-    ``losses`` are pods that do not run again or begin again, and volumes whose data is lost. ``held`` are pods whose
-    budget allows no eviction at the moment. ``stateful`` are pods of StatefulSets, which move one at a time.
+    ``losses`` counts the pods that lose work or data, and the local volumes that are lost. ``held`` counts the pods
+    whose budget allows no eviction at the moment. ``stateful`` counts the pods of StatefulSets, which move one at a
+    time.
     """
 
     losses: int = 0
@@ -46,7 +47,7 @@ class Cost(NamedTuple):
 
 
 def costs(workload: Workload, names: Iterable[str]) -> dict[str, Cost]:
-    """Return the cost of each node called ``names``."""
+    """Return the drain cost of each node in ``names``."""
     exhausted: dict[str, list[Budget]] = {}
     for budget in workload.budgets:
         if budget.current and not budget.status.allowed:
@@ -69,7 +70,7 @@ def costs(workload: Workload, names: Iterable[str]) -> dict[str, Cost]:
 
 
 def _local_volumes(workload: Workload) -> Counter[str]:
-    """Return the number of bound volumes that only one node can use, by that node."""
+    """Count, for each node, the bound volumes that no other node can use."""
     carriers: dict[tuple[str, str], list[Node]] = {}
     for node in workload.nodes if workload.by_claim else ():
         for label in (*node.metadata.labels.items(), ("metadata.name", node.name)):

@@ -1,7 +1,11 @@
 """Check that workloads run on a node: a check is a shell line in a pod, or a function that reads the API.
 
-Checks that are not ``full`` are the smoke tests of every node that joins; ``scaler verify`` runs all checks. The lines
-only use applets of busybox (sh, date, nc, wc, httpd, nslookup; ping in full ones), so any small image is sufficient.
+Checks that are not ``full`` are the smoke tests of every node that joins; ``scaler verify`` runs all checks. Shell
+lines use only applets of busybox (sh, date, nc, wc, httpd, nslookup; ping in full checks), so any small image is
+sufficient.
+
+A *peer* is another node that serves as the far end of network checks. A *part* is a named set of test objects on one
+node, usually a pod; see ``scaler.verify.parts``. A shell check's *side* is the pod in which its line runs.
 """
 
 from __future__ import annotations
@@ -26,22 +30,22 @@ HOST_PORT = 18099
 BODY_BYTES = 65536
 # The controller manager updates the endpoints of a Service, then every kube-proxy writes its rules. Both take time.
 TIMEOUT_SECONDS = 15
-# The processes of the test pods exit at once on SIGTERM. A kubelet of 1.20 deletes a pod only after its sandbox, which
-# it collects once a minute; newer ones take seconds.
+# The processes of the test pods exit at once on SIGTERM. But kubelet 1.20 deletes a pod only after it has
+# garbage-collected the pod's sandbox, which happens once a minute. Newer kubelets take seconds.
 DELETION_SECONDS = 75.0
 # A DNS server caches for a while that a name does not exist.
 DNS_SECONDS = 35
 NOT_THERE = 3
 JOIN = "join"
-# The requests and limits of the pod that most checks use, unless the site needs others.
+# The requests and limits of the main test pod, unless verify_pods or a LimitRange changes them.
 MAIN_SIZE = {"requests": {"cpu": "50m", "memory": "16Mi"}, "limits": {"cpu": "500m", "memory": "64Mi"}}
 
 Side = Literal["node", "peer", "host", "peer-host", "ping", "peer-ping", "ready"]
 Group = Literal[
     "pod", "access", "cgroup", "namespaces", "probes", "services", "network", "dual-stack", "dns", "policy", "workloads"
 ]
-# The part whose pod runs the lines of each side, and whether that is the pod on the peers instead of the one on the
-# node.
+# For each side: the part whose pod runs the shell lines, and whether that pod is on a peer (True) or on the verified
+# node (False).
 SIDES: Mapping[Side, tuple[str, bool]] = {
     "node": ("main", False),
     "peer": ("main", True),
@@ -54,7 +58,7 @@ SIDES: Mapping[Side, tuple[str, bool]] = {
 
 
 class Absent(NamedTuple):
-    """The result of a check that does not apply to this cluster; ``what`` is what is missing for it."""
+    """The result of a check that does not apply to this cluster, with a message that names the missing feature."""
 
     what: str
 
@@ -64,7 +68,7 @@ NO_DNS = Absent("no DNS Service in this cluster")
 
 
 class ClusterFeatures(NamedTuple):
-    """What checks depend on in the cluster; a field is empty if the cluster does not have it."""
+    """The cluster's features and settings that checks depend on; the field of a missing feature is empty."""
 
     version: str = ""
     namespace: str = ""
@@ -79,9 +83,9 @@ class ClusterFeatures(NamedTuple):
 
 
 class Peer(NamedTuple):
-    """Another node of the cluster, its pod, and the Service that selects only this pod.
+    """The addresses of a node, of its main test pod, and of the Services that select only this pod.
 
-    ``second_ip`` is the pod's address of the other IP family, if it has two.
+    ``second_ip`` is the pod's address of the second IP family, if the pod is dual-stack.
     """
 
     name: str
@@ -93,7 +97,7 @@ class Peer(NamedTuple):
 
 
 class CheckTarget(NamedTuple):
-    """What a check in one node's pod may connect to; ``own`` is the node itself, as its peers reach it.
+    """The addresses and names that the checks of one node use; ``own`` has the addresses of the verified node.
 
     ``prefix`` begins the names of all test objects. ``resources`` are the requests and limits of the main pod.
     """
@@ -109,19 +113,20 @@ class CheckTarget(NamedTuple):
     second_service_ip: str = ""
 
     def name(self, part: str) -> str:
-        """Return the name of the node's object of a part."""
+        """Return the name of this node's object for ``part``, such as main-0."""
         return f"{self.prefix}{part}-{self.number}"
 
     def domain_name(self, service: str) -> str:
-        """Return the name in DNS of a Service of the verification."""
+        """Return the fully qualified DNS name of a test Service."""
         return f"{self.prefix}{service}.{self.facts.namespace}.svc.{self.facts.domain}"
 
 
 class ShellCheck(NamedTuple):
-    """A check that is a shell line, which runs in the node's pods or in those of its peers.
+    """A check that is a shell line, which runs in a test pod on the verified node or on its peers.
 
     The line exits with status 0 if the check passes, and with NOT_THERE if there is nothing to check; its output is the
-    reason. Lines with ``first`` run before any other check has sent packets.
+    reason. Checks with ``first`` run before any other check has sent packets. ``needs`` names the parts and shared
+    Services that the check needs besides the pod of its side.
     """
 
     name: str
@@ -134,7 +139,7 @@ class ShellCheck(NamedTuple):
 
 
 class CheckContext(Protocol):
-    """What a check that reads the API may use while one node is verified."""
+    """The interface through which an ApiCheck reads and uses the test objects of one node."""
 
     target: CheckTarget
     stages: dict[str, float]
@@ -145,28 +150,29 @@ class CheckContext(Protocol):
         """Return the client of the API."""
 
     def pod(self, part: str) -> dict[str, Any] | None:
-        """Return the node's pod of a part, or a pod by its name, as last read from the API."""
+        """Return this node's pod for ``part``, as last read from the API; ``part`` may also be a pod's full name."""
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
         """Return the objects of a kind in the test namespace, as last read from the API."""
 
     def ready(self, part: str) -> str:
-        """Wait until the node's pod of a part is Ready; return why it is not."""
+        """Wait until this node's pod for ``part`` is Ready; return an empty string, or why the pod is not Ready."""
 
     def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Repeat ``holds`` until it returns True; return whether it did in time."""
+        """Wait up to ``seconds`` for ``holds`` to return True; return False on a timeout."""
 
     def run(self, part: str, script: str, container: str = "") -> str:
-        """Run a script in the node's pod of a part; return its output."""
+        """Run a shell script in this node's pod for ``part``; return the script's output."""
 
     def delete_pod(self, part: str, seconds: float) -> str:
-        """Delete the node's pod of a part gracefully; return why it still exists after ``seconds``."""
+        """Delete this node's pod for ``part`` gracefully; return an error message if the pod outlasts ``seconds``."""
 
 
 class ApiCheck(NamedTuple):
-    """A check that reads the API, and returns why it fails.
+    """A check that uses the API; ``inspect`` returns the reason for a failure, or an empty string.
 
-    A check with ``last`` runs after all others, since it deletes the pod.
+    ``needs`` names the parts and shared Services that the check uses. A check with ``last`` runs after all other
+    checks, since it deletes the main pod.
     """
 
     name: str
@@ -178,15 +184,15 @@ class ApiCheck(NamedTuple):
 
 
 Check = ShellCheck | ApiCheck
-# Scripts may still name this one, which tests nothing. It is not listed, and is reported only if it is named.
+# This check tests nothing, but users' scripts may still name it. It is not listed, and is reported only on request.
 _GRPC = ApiCheck("probe-grpc", "probes", lambda _: Absent("gRPC probes are not tested"))
 
 
 def fetch(address: str, what: str, port: int = PORT) -> str:
-    """Return a line that fetches the whole body from ``address``.
+    """Return a shell line that downloads the test file from ``address``; a failure calls the server ``what``.
 
-    It retries, since a new Service may take seconds until it works on every node. A connection that was opened before
-    that never succeeds, so the first try gets only one second.
+    The line retries, since a new Service may take seconds until it works on every node. A connection that is opened too
+    early never succeeds, so the first attempt gets only one second.
     """
     get = f"printf 'GET /body HTTP/1.0\\r\\n\\r\\n' | nc -w $w {address} {port} 2>/dev/null | wc -c"
     return (
@@ -224,7 +230,7 @@ def is_ready(pod: Mapping[str, Any]) -> bool:
 
 
 def each_peer(target: CheckTarget, line: Callable[[Peer], str]) -> str | Absent:
-    """Return a line that does the same for each peer, and fails if one fails."""
+    """Return a shell line that runs ``line(peer)`` for each peer, and stops at the first failure."""
     if not target.peers:
         return OTHER_NODE
     return "; ".join(f"({line(peer)}) || exit $?" for peer in target.peers)
@@ -237,7 +243,10 @@ def checks(*, full: bool = False) -> tuple[Check, ...]:
 
 
 def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[Check, ...]:
-    """Return the checks with these names or groups, without those to skip; raises InputError if a name is unknown."""
+    """Return the checks that ``only`` names (all by default), except the checks that ``skip`` names.
+
+    Both take names of checks, names of groups, and "join" for the smoke tests. Raises InputError for an unknown name.
+    """
     everything = checks(full=True)
     known = {each.name for each in everything} | {each.group for each in everything} | {JOIN}
     wrong = [word for word in (*only, *skip) if word not in {*known, _GRPC.name}]
@@ -255,12 +264,12 @@ def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[C
 
 
 def most_basic(selected: Iterable[Check]) -> Check | None:
-    """Return the check that reports why no check can run on a node."""
+    """Return the check whose result carries the reason if no check can run on a node."""
     return max(selected, key=lambda check: (check.name == "pod-life", check.name == "exec-answers"), default=None)
 
 
 def lines(selected: Iterable[Check], side: Side, *, first: bool = False) -> tuple[ShellCheck, ...]:
-    """Return those of the checks that are shell lines for ``side``."""
+    """Return the ``selected`` shell checks that run on ``side``, in the ``first`` round or in the second."""
     return tuple(each for each in selected if isinstance(each, ShellCheck) and (each.side, each.first) == (side, first))
 
 
@@ -282,7 +291,7 @@ _TIME = re.compile(r"[0-9.]+")
 
 
 def results(selected: Iterable[ShellCheck], output: str, target: CheckTarget) -> list[Result]:
-    """Return the result of each line from the output of a script; a check without output has failed."""
+    """Parse the output of ``script`` into one result for each check; a check that printed no result has failed."""
     fields_by_check = {line.partition("\t")[0]: line.split("\t")[1:] for line in output.splitlines()}
     return [_result(check, fields_by_check.get(check.name), check.line(target)) for check in selected]
 

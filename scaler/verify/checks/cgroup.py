@@ -1,4 +1,4 @@
-"""Check control groups: the driver, the limits, and what happens to a container that exceeds them."""
+"""Check control groups: the cgroup driver, CPU and memory limits, and the enforcement of the limits."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from scaler.verify.checks import MAIN_SIZE, Absent, ApiCheck, CheckContext, Chec
 
 
 def misplaced(path: str, pod_uid: str) -> str:
-    """Return why a container's control group is not inside of its pod's.
+    """Return why a container's control group is not inside its pod's control group; empty if it is inside.
 
-    ``path`` is that of the control group in /proc; its last part has the container's ID.
+    ``path`` is the container's control group as /proc/PID/cgroup shows it; the last component has the container's ID.
     """
     pod, _, container = path.rstrip("/").rpartition("/")
     below = pod.rpartition("/")[2]
@@ -39,8 +39,7 @@ def _cgroup_driver(context: CheckContext) -> str:
     return f"{why}: /{path}" if why else ""
 
 
-# A request of 50 thousandths of a CPU is 51 shares. With cgroup v2, runtimes convert that to a weight of 2, or of 11
-# since 2025.
+# A CPU request of 50m is 51 shares. With cgroup v2, runtimes convert 51 shares to a weight of 2, or of 11 since 2025.
 _READ_LIMITS = """cd /sys/fs/cgroup || exit 1
 if [ -e memory.max ]; then
   m=$(cat memory.max); c=$(cat cpu.max); w=$(cat cpu.weight)
@@ -98,8 +97,8 @@ def _oom_kill(context: CheckContext) -> str:
     if not context.until(lambda: "terminated" in _state(context, "eater"), _SECONDS):
         return "a container with a limit of 32 MiB that takes 512 MiB was not killed in time"
     ended = _state(context, "eater")["terminated"]
-    # containerd may notice the exit before the reason, and then reports "Error" (its issue 8180). The signal still
-    # comes from the kernel, since nothing else kills this container.
+    # containerd may notice the exit before the OOM event, and then reports "Error" (containerd issue 8180). SIGKILL
+    # still means an OOM kill, since nothing else kills this container.
     if ended.get("reason") != "OOMKilled" and ended["exitCode"] != _SIGKILLED:
         return f"a container took more memory than its limit and ended with {ended.get('reason')} {ended['exitCode']}"
     if "running" not in _state(context, "burner"):
@@ -115,7 +114,7 @@ def _state(context: CheckContext, name: str) -> dict[str, Any]:
 CHECKS = (
     # The kubelet and the runtime use the same cgroup driver, so that a container is inside of its pod's control group.
     ApiCheck("cgroup-driver", "cgroup", _cgroup_driver, needs=("main", "host")),
-    # The files of a container's control group, of version 1 or 2, have its requests and limits.
+    # A container's requests and limits appear in the files of its control group, with cgroup v1 or v2.
     ShellCheck("cgroup-limits", "node", _cgroup_limits, group="cgroup"),
     # A container that needs more CPU than its limit is throttled.
     ApiCheck("cpu-throttled", "cgroup", _cpu_throttled, needs=("main", "limits")),

@@ -35,7 +35,7 @@ def _fetch_from(node: Peer) -> str:
 
 
 def _missing(target: CheckTarget) -> Absent | None:
-    """Return what is missing for a connection between two nodes in the second family."""
+    """Return why connections between nodes cannot be tested in the second IP family; None if they can."""
     if not all(each.second_ip for each in (target.own, *target.peers)):
         return _ONE_FAMILY
     return None if target.peers else OTHER_NODE
@@ -47,7 +47,7 @@ def _service(target: CheckTarget) -> str | Absent:
     return fetch(address, f"the Service at {address}") if target.own.second_ip else _ONE_FAMILY
 
 
-# The pod has an address of each family, if the pod on an old node has.
+# The pod on this node has an address of each IP family, if a peer's pod has both.
 ADDRESS = ApiCheck("dual-stack-address", "dual-stack", _address, full=False)
 # A pod on an old node reaches the second address of the pod on this node.
 REACHED = ShellCheck(

@@ -47,8 +47,7 @@ def _network_policy(context: CheckContext) -> str | Absent:
 CHECKS = (
     # A NetworkPolicy admits the pods that it names, and no others.
     ApiCheck("network-policy", "policy", _network_policy, needs=("main", "ready", "guarded")),
-    # A packet as large as the MTU of a pod's interface reaches the pods on other nodes, even if no other was sent
-    # before.
+    # A packet as large as the MTU of the pod's interface reaches pods on other nodes, before the path MTU is known.
     ShellCheck(
         "full-mtu",
         "ping",
@@ -101,14 +100,14 @@ CHECKS = (
         lambda t: fetch(t.own.host_ip, f"host {t.own.name} at {t.own.host_ip}", HOST_PORT) if t.peers else OTHER_NODE,
         needs=("host",),
     ),
-    # A pod on an old node reaches one on the new node, with full-sized packets.
+    # A pod on an existing node reaches the pod on the new node, with full-sized packets.
     ShellCheck(
         "reached-from-old-node",
         "peer",
         lambda t: fetch(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else OTHER_NODE,
         full=False,
     ),
-    # A pod on the new node reaches one on an old node, with full-sized packets.
+    # The pod on the new node reaches a pod on an existing node, with full-sized packets.
     ShellCheck(
         "reaches-old-node",
         "node",

@@ -25,7 +25,8 @@ def _volume_claim(context: CheckContext) -> str | Absent:
         return Absent("no default StorageClass in this cluster")
     if why := context.ready("claimed"):
         return f"a pod with a claim of StorageClass {context.target.facts.storage_class}: {why}"
-    # Drivers such as hostPath and NFS ignore fsGroup, so the volume may be one that only root can write to.
+    # Drivers such as hostPath and NFS ignore fsGroup, so only root may be able to write. A read-write mount passes
+    # then.
     mounted = "grep -q ' /claim [^ ]* rw[, ]' /proc/mounts && echo here || echo it is mounted read-only"
     script = f"if [ -w /claim ]; then echo here > /claim/it && sync /claim/it && cat /claim/it; else {mounted}; fi"
     output = context.run("claimed", script).strip()
@@ -38,7 +39,7 @@ def _volumes(target: CheckTarget) -> str:
         "the ConfigMap's volume": f"grep -qx {shlex.quote(CONFIG)} /verify/config/content",
         "the Secret's volume": f"grep -qx {shlex.quote(SECRET)} /verify/secret/content",
         "the mode of the Secret's file": "[ $(stat -L -c %a /verify/secret/content) = 440 ]",
-        # A token has three parts in base64, separated by dots; one that is not bound does not expire.
+        # A token is a JWT: three parts in base64, separated by dots.
         "the projected service account token": "grep -qE '^[^.]+[.][^.]+[.][^.]+$' /verify/projected/token",
         "the downward API's volume": f"grep -qx {target.name('main')} /verify/projected/name",
     }
@@ -102,7 +103,7 @@ def _user_namespace(context: CheckContext) -> str | Absent:
 
 CHECKS = (
     # A pod is scheduled, gets its sandbox, an address and its volumes, starts, becomes Ready, and is deleted in time.
-    # This check is the last one, since it deletes the pod that the others use.
+    # This check runs last, since it deletes the pod that the other checks use.
     ApiCheck("pod-life", "pod", _pod_life, last=True),
     # A volume that is claimed from the default StorageClass is created, attached, mounted and written to.
     ApiCheck("volume-claim", "pod", _volume_claim, needs=("main", "claimed")),
@@ -110,11 +111,11 @@ CHECKS = (
     ShellCheck("volumes", "node", _volumes, group="pod"),
     # A command can be run in a pod on the new node.
     ShellCheck("exec-answers", "node", lambda _: "true", group="access", full=False),
-    # What a pod on the node printed can be read through the API.
+    # The log of a pod on the node can be read through the API.
     ApiCheck("logs-answer", "access", _logs_answer, full=False),
     # A port of a pod on the node answers through port-forward.
     ApiCheck("port-forward", "access", _port_forward),
-    # A pod has processes, network, mounts and a host name of its own, and none of the host's.
+    # A pod has its own PID, network, mount, UTS and IPC namespaces, and its own host name.
     ApiCheck("pod-namespaces", "namespaces", _pod_namespaces, needs=("main", "host")),
     # A pod that requests a user namespace of its own is not root on the host.
     ApiCheck("user-namespace", "namespaces", _user_namespace, needs=("main", "mapped")),

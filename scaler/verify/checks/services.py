@@ -53,7 +53,7 @@ def _address(context: CheckContext) -> str:
     return str(points[0].get("ip") or points[0].get("hostname") or "") if points else ""
 
 
-# Without session affinity, one of two pods would answer all of these requests by chance only once in a thousand times.
+# The number of requests. Without session affinity, the chance that they all reach the same of two pods is 1 in 1024.
 _TIMES = 11
 
 
@@ -85,7 +85,7 @@ _ANSWER_SECONDS = 10
 
 
 def _dns_answers(target: CheckTarget) -> str | Absent:
-    """Resolve a name that has always existed, so that no cache can have a negative answer for it."""
+    """Return a shell line that resolves kubernetes.default, for which no DNS cache can have a negative answer."""
     if not target.facts.dns:
         return NO_DNS
     return (
@@ -102,7 +102,7 @@ def _dns_answers(target: CheckTarget) -> str | Absent:
     )
 
 
-# The DNS server that pods on this node get, a node-local cache for example, resolves the name of the API's Service.
+# The DNS server in the pod's resolv.conf, which may be a node-local cache, resolves kubernetes.default.
 DNS_ANSWERS = ShellCheck("dns-answers", "node", _dns_answers, group="dns", full=False)
 
 CHECKS = (
@@ -119,7 +119,7 @@ CHECKS = (
     ApiCheck("headless", "services", _headless, needs=("main", "headless")),
     # A Service of type LoadBalancer gets an address, which answers from this node.
     ApiCheck("load-balancer", "services", _load_balancer, needs=("main", "balanced")),
-    # A NodePort on other nodes leads to the pod on this one.
+    # A NodePort on other nodes forwards to the pod on this node.
     ShellCheck(
         "node-port",
         "node",
@@ -134,7 +134,7 @@ CHECKS = (
         group="services",
         needs=("port",),
     ),
-    # A NodePort on this node leads to pods on other nodes.
+    # A NodePort on this node forwards to pods on other nodes.
     ShellCheck(
         "node-port-here",
         "peer",
@@ -164,15 +164,15 @@ CHECKS = (
         lambda t: fetch(t.service_ip, f"the Service at {t.service_ip}"),
         group="services",
     ),
-    # A Service leads from one pod to another on the same node, which requires that bridged packets pass kube-proxy's
-    # rules.
+    # A pod reaches another pod on the same node through a Service. This requires that bridged packets pass through
+    # kube-proxy's rules.
     ShellCheck(
         "service-on-same-node",
         "ready",
         lambda t: fetch(t.own.service_ip, f"the Service at {t.own.service_ip}, whose pod is on the same node,"),
         group="services",
     ),
-    # A Service's ClusterIP leads from another node to the pod on this one.
+    # A pod on another node reaches the pod on this node through a Service's ClusterIP.
     ShellCheck(
         "service-reaches-node",
         "peer",
@@ -183,7 +183,7 @@ CHECKS = (
         ),
         group="services",
     ),
-    # A Service with session affinity leads one client to one pod, each time.
+    # A Service with session affinity sends all requests of a client to the same pod.
     ShellCheck("session-affinity", "node", _session_affinity, group="services", needs=("affine",)),
     # The name of a headless Service resolves to the addresses of its pods.
     ShellCheck(

@@ -30,14 +30,15 @@ def _deployment_rolls(context: CheckContext) -> str:
     context.kube.patch(resources.DEPLOYMENTS, name, changes, namespace=context.namespace, strategic=True)
     if not context.until(lambda: done(2), _SECONDS):
         return "a Deployment was not rolled to its new version in time"
-    # pod-life measures how long a deletion takes, once no other check keeps the node busy.
+    # A terminating old pod is enough here. The check pod-life measures deletion, when no other check keeps the node
+    # busy.
     if not context.until(lambda: not before & _pods(context, name), _SECONDS):
         return "the old pod of a Deployment still runs after its rollout"
     return ""
 
 
 def _pods(context: CheckContext, name: str) -> set[str]:
-    """Return the Deployment's pods that are not being deleted."""
+    """Return the UIDs of the Deployment's pods that are not being deleted."""
     return {
         each["metadata"]["uid"]
         for each in context.objects("Pod")
@@ -71,7 +72,7 @@ def _statefulset_orders(context: CheckContext) -> str:
         found = context.pod(first)
         return found is not None and found["metadata"]["uid"] != before and is_ready(found)
 
-    # The new pod has the name of the old one, so it is created once that is deleted.
+    # The replacement has the same name, so it is created only after the old pod has been deleted.
     seconds = DELETION_SECONDS + _SECONDS
     if not context.until(replaced, seconds):
         return f"pod {first} of a StatefulSet was deleted, and not replaced in time"
@@ -81,6 +82,6 @@ def _statefulset_orders(context: CheckContext) -> str:
 CHECKS = (
     # A Deployment on the node is updated to a new version: the new pod is Ready before the old one is deleted.
     ApiCheck("deployment-rolls", "workloads", _deployment_rolls, needs=("main", "rolled")),
-    # A StatefulSet's pods are created one after the other, and a deleted one is created again with the same name.
+    # A StatefulSet's pods are created in order, and a deleted pod is created again with the same name.
     ApiCheck("statefulset-orders", "workloads", _statefulset_orders, needs=("main", "ordered")),
 )
