@@ -35,10 +35,10 @@ class CommandObstacle(Value):
 
 
 class Command(Value):
-    """A command on this cluster. One that ``works`` and has ``obstacles`` works after their next steps."""
+    """Whether a command can run on this cluster; a supported command may have ``obstacles`` to remove first."""
 
     name: str
-    works: bool = True
+    supported: bool = True
     note: str = ""
     obstacles: tuple[CommandObstacle, ...] = ()
 
@@ -49,7 +49,9 @@ class Command(Value):
 
     def with_obstacle(self, obstacle: CommandObstacle, *, refuses: bool) -> Command:
         """Return the command with one more obstacle."""
-        return self.model_copy(update={"works": self.works and not refuses, "obstacles": (*self.obstacles, obstacle)})
+        return self.model_copy(
+            update={"supported": self.supported and not refuses, "obstacles": (*self.obstacles, obstacle)}
+        )
 
 
 def judge(
@@ -81,7 +83,7 @@ def judge(
 
 
 def _command(name: str, obstacles: list[CommandObstacle], note: str = "") -> Command:
-    return Command(name=name, works=not obstacles, note=note, obstacles=tuple(obstacles))
+    return Command(name=name, supported=not obstacles, note=note, obstacles=tuple(obstacles))
 
 
 def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[CommandObstacle]) -> Iterator[CommandObstacle]:

@@ -57,8 +57,8 @@ def differences(
                 )
     for command in commands:
         refused = cluster.settings.refused_commands.get(command.name)
-        if bool(refused) is command.works:
-            now = None if command.works else command.why
+        if bool(refused) is command.supported:
+            now = None if command.supported else command.why
             yield InventoryDifference(
                 what=f"{command.name} in refused_commands", inventory=refused, cluster=now, source="scaler adopt"
             )

@@ -210,12 +210,10 @@ def _read_cluster(
         balancers = control_plane.inspect(ssh, login, snapshot, str(values["api_endpoint"]), named)
         found += balancers.variables
         groups = ({"loadbalancers": balancers.hosts} if balancers.hosts else {}) | groups
-        supported = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
+        judged = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
         slow = [Variable(name="timeout_factor", value=factor(), source=VARIABLE)] if factor() > 1 else []
-        _write_inventory(directory, snapshot, groups, (*found, *slow), supported, login, kubectl)
-        return Adopted(
-            directory, version, groups, found, supported, (*_warnings(snapshot, found), *built.errors), built
-        )
+        _write_inventory(directory, snapshot, groups, (*found, *slow), judged, login, kubectl)
+        return Adopted(directory, version, groups, found, judged, (*_warnings(snapshot, found), *built.errors), built)
 
 
 def _read_first(ssh: ParamikoSsh, host: Host) -> HostReading:
@@ -462,7 +460,7 @@ def _write_inventory(
     snapshot: ClusterReading,
     groups: Mapping[str, Mapping[str, str]],
     found: tuple[Variable, ...],
-    supported: tuple[Command, ...],
+    judged: tuple[Command, ...],
     login: Login,
     kubectl: Path | None,
 ) -> None:
@@ -470,7 +468,7 @@ def _write_inventory(
     known = {name: values.get(f"{name}_version", "") for name in ("kubernetes", "etcd", "containerd")}
     own = _own_architecture(snapshot.masters[0])
     digest = sha256(kubectl) if kubectl else ""
-    refused = {each.name: each.why for each in supported if not each.works}
+    refused = {each.name: each.why for each in judged if not each.supported}
     write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, refused, login).encode())
     write_atomically(directory / "binaries.sha256", files.manifest(snapshot, known, own, digest).encode())
     write_atomically(directory / "hosts.yml", files.hosts_file(groups, snapshot, login).encode())

@@ -123,7 +123,7 @@ def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[
                 batch, [name for name in others.names if name not in batch], _reporter(progress), others.spare[:PEERS]
             )
             if batch is not batches[-1]:
-                verification.end(batch)
+                verification.delete_batch(batch)
     report.results.sort(key=lambda result: names.index(result.node))
     for name, why in verification.unusable.items():
         _warn(report, progress, f"node {name} cannot take part in the tests: {why}")
@@ -196,7 +196,7 @@ def _choose_peers(
 ) -> Peers:
     hosts = {} if isinstance(session, CloudSession) else session.cluster.hosts()
     found = choose_peers(
-        session.kube, batch, existing.values(), last=_last_choice_peers(session, existing), hosts=hosts
+        session.kube, batch, existing.values(), least_preferred=_last_choice_peers(session, existing), hosts=hosts
     )
     for fault in found.faulty.values():
         _warn(report, progress, fault)
@@ -232,7 +232,7 @@ def _read_facts(
 
 def _not_ready(node: Node, chosen: Sequence[Check]) -> NodeResult:
     why = f"the Node is not Ready: {node.why_not_ready}"
-    check = checks.most_basic(chosen)
+    check = checks.most_basic_check(chosen)
     results = (Result(check=check.name, group=check.group, outcome="failed", reason=why),) if check else ()
     return NodeResult(node=node.name, checks=results)
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.autoscaler.model import SCHEME, Batch, Failure, GroupInstance, MachineRequest, State
 from scaler.errors import GuardError
-from scaler.plan.drain.annotations import of_node
+from scaler.plan.drain.annotations import node_protections
 from scaler.plan.standby import StandbyCandidate, pick
 
 if TYPE_CHECKING:
@@ -216,7 +216,7 @@ def delete(snapshot: GroupSnapshot, state: State, group: str, nodes: Sequence[No
         )
     for instance in leaving:
         node = snapshot.node(instance.host) if instance.state == "running" else None
-        if protection := node and next(of_node(node), None):
+        if protection := node and next(node_protections(node), None):
             raise CallRefusedError("FAILED_PRECONDITION", f"{instance.host} stays: {protection.display_name}")
         failure = state.troubles.get(instance.host)
         if instance.state == "running" and failure and failure.until > now:

@@ -25,7 +25,7 @@ from scaler.model import versions
 from scaler.model.versions import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
-from scaler.plan.departure import own_servers
+from scaler.plan.departure import masters_by_alias
 from scaler.plan.health import WARN
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison
@@ -112,7 +112,7 @@ def inspect(
                 target=target,
                 kubernetes=wanted,
                 machine=machine,
-                masters=own_servers(cluster, name),
+                masters=masters_by_alias(cluster, name),
             )
     findings += _check_skew(components)
     findings += _compare_masters(ssh, hosts, components, unreadable, cluster.settings.control_plane_may_differ)

@@ -192,16 +192,16 @@ class Pod(ApiObject):
         running, starting = Resources(), []
         for container in self.spec.init_containers:
             step = Resources(running)
-            step.add(Resources.of(container.requests))
+            step.add(Resources.from_quantities(container.requests))
             starting.append(step)
             if container.restart_policy == "Always":
                 running = Resources(step)
         for container in self.spec.containers:
-            running.add(Resources.of(container.requests))
+            running.add(Resources.from_quantities(container.requests))
         phases = (running, *starting)
         total = Resources({name: max(each[name] for each in phases) for phase in phases for name in phase})
-        total.update(Resources.of(self.spec.requests), pods=ONE)
-        total.add(Resources.of(self.spec.overhead))
+        total.update(Resources.from_quantities(self.spec.requests), pods=ONE)
+        total.add(Resources.from_quantities(self.spec.overhead))
         for port in (port for container in self.spec.containers for port in container.ports if port.on_host):
             total[f"{HOST_PORT}{port.host_address}:{port.on_host}/{port.protocol}".replace(" :", " ")] = ONE
         return Resources({name: value for name, value in total.items() if value})

@@ -24,7 +24,7 @@ class Resources(dict[str, int]):
         return 0
 
     @classmethod
-    def of(cls, quantities: Mapping[str, str]) -> Resources:
+    def from_quantities(cls, quantities: Mapping[str, str]) -> Resources:
         """Return the amounts of ``quantities``, like ``{"cpu": "500m"}``."""
         return cls({name: amount(text) for name, text in quantities.items()})
 

@@ -239,7 +239,7 @@ class Workload:
     def free(self, node: Node) -> Room:
         """Return what is free on ``node`` for a pod that may preempt placeholders; do not change the result."""
         if node.name not in self._free:
-            room = Room(Resources.of(_DEFAULTS | node.status.allocatable))
+            room = Room(Resources.from_quantities(_DEFAULTS | node.status.allocatable))
             for pod in self.pods[node.name]:
                 if not (pod.finished or pod.placeholder or pod.metadata.deleted):
                     room.add(pod.requests, -1)

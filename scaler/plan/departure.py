@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
 
 
-def own_servers(cluster: Cluster, host: str = "") -> dict[str, str]:
+def masters_by_alias(cluster: Cluster, host: str = "") -> dict[str, str]:
     """Map each host name and address of a master to the master's name.
 
     Leave out ``host``, whose components may use its own API server, and the name or address of the cluster's endpoint.
@@ -39,12 +39,12 @@ def server_name(server: str) -> str:
         return ""
 
 
-def of_one_master(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str, str]]) -> list[ApiClient]:
+def direct_clients(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str, str]]) -> list[ApiClient]:
     """Return the components of ``host`` whose kubeconfig points directly at another master.
 
     ``kubeconfigs`` has the kubeconfig's path and server URL for each component.
     """
-    masters = own_servers(cluster, host)
+    masters = masters_by_alias(cluster, host)
     return [
         ApiClient(host=host, component=component, file=file, server=server, master=masters[server_name(server)])
         for component, (file, server) in kubeconfigs.items()
@@ -57,7 +57,7 @@ _COMPONENTS = ("kubelet", "kube-proxy")
 _BALANCERS = {"haproxy": ("haproxy",), "local": ("haproxy",), "nginx": ("nginx",)}
 _ANY_BALANCER = ("haproxy", "nginx")
 # Where scaler adopt finds an administrator's kubeconfig.
-_ADMINISTRATORS = re.compile(
+_ADMIN_KUBECONFIGS = re.compile(
     r"(/root|/home/[^/]+)/(\.kube/config|admin\.kubeconfig)|/etc/kubernetes/(admin\.conf|([^/]+/)?admin\.kubeconfig)"
 )
 _SHOWN = 10
@@ -67,40 +67,40 @@ _SHOWN = 10
 class Departure:
     """Finds the clients that lose the API when the ``leaving`` masters are removed.
 
-    ``seen`` has the report of each host that was read, and ``failures`` the error of each host that could not be read.
-    ``other_addresses`` are the addresses on each leaving master's interfaces, and ``endpoint_addresses`` the addresses
-    of ``api_endpoint``. ``balancers`` are the hosts whose load balancer the plan updates.
+    ``reports`` has the clients on each host that was read, and ``failures`` the error of each host that could not be
+    read. ``other_addresses`` are the addresses on each leaving master's interfaces, and ``endpoint_addresses`` the
+    addresses of ``api_endpoint``. ``balancers`` are the hosts whose load balancer the plan updates.
     """
 
     cluster: Cluster
     leaving: tuple[Host, ...]
-    seen: dict[str, HostClients]
+    reports: dict[str, HostClients]
     other_addresses: Mapping[str, Collection[str]]
     endpoint_addresses: Collection[str]
     balancers: Collection[str]
     failures: dict[str, str] = field(default_factory=dict)
 
     @cached_property
-    def _aliases(self) -> dict[str, str]:
+    def _master_by_alias(self) -> dict[str, str]:
         """The name of each leaving master, by its host names and addresses in the inventory."""
         named = {canonical(name): host.name for host in self.leaving for name in (*host.aliases, host.listed_as)}
         return {name: master for name, master in named.items() if name and not is_loopback(name)}
 
     @cached_property
-    def _owners(self) -> dict[str, str]:
+    def _master_by_address(self) -> dict[str, str]:
         """The name of each leaving master, by its aliases and by the addresses found on the host, except a VIP."""
         others = {
             address: name
             for name, addresses in self.other_addresses.items()
-            for address in (*addresses, *(own for own, _ in self.seen[name].incoming))
+            for address in (*addresses, *(own for own, _ in self.reports[name].incoming))
             if address not in self.endpoint_addresses and not self._is_internal(address)
         }
-        return others | self._aliases
+        return others | self._master_by_alias
 
     @property
     def addresses(self) -> list[str]:
         """The addresses of the leaving masters."""
-        return [name for name in self._owners if is_address(name)]
+        return [name for name in self._master_by_address if is_address(name)]
 
     def connected(self) -> set[str]:
         """Return the hosts of the inventory that have a connection to a leaving master."""
@@ -111,9 +111,9 @@ class Departure:
         """Return the kubelets and kube-proxies whose API server URL leads only to leaving masters."""
         return [
             ApiClient(host=name, component=program.name, file=file.paths[0], server=file.servers[0], master=master)
-            for name, seen in self._staying()
-            for file in seen.kubeconfigs
-            if (master := self._only_master(seen, file.servers[0]))
+            for name, report in self._staying_reports()
+            for file in report.kubeconfigs
+            if (master := self._only_master(report, file.servers[0]))
             for program in dict.fromkeys(file.programs)
             if program.name in _COMPONENTS and not program.in_pod
         ]
@@ -127,17 +127,17 @@ class Departure:
         sections = {
             f"these clients are connected to {names} directly and would lose the API; use {instead}": [
                 *_by_hosts(self._programs()),
-                *_by_hosts(self._outside(state)),
+                *_by_hosts(self._unknown_clients(state)),
             ],
             f"these kubeconfigs name {names} and are not changed; use {instead}": _by_hosts(self._kubeconfigs()),
             f"these hosts were not checked for clients of {names}": list(self._unchecked()),
         }
         found = ["\n  ".join([f"{title}:", *lines]) for title, lines in sections.items() if lines]
-        return [*found, *self._last_administrator()]
+        return [*found, *self._admin_kubeconfig_warnings()]
 
-    def _staying(self) -> list[tuple[str, HostClients]]:
+    def _staying_reports(self) -> list[tuple[str, HostClients]]:
         leaving = {host.name for host in self.leaving}
-        return [(name, self.seen[name]) for name in sorted(self.seen.keys() - leaving, key=natural_key)]
+        return [(name, self.reports[name]) for name in sorted(self.reports.keys() - leaving, key=natural_key)]
 
     def _is_internal(self, address: str) -> bool:
         """Return whether ``address`` is a pod, Service, loopback or link-local address."""
@@ -148,16 +148,16 @@ class Departure:
     def _incoming(self) -> Iterator[tuple[str, str]]:
         """Yield the client's address and the master's name for each direct connection to a leaving master."""
         for host in self.leaving:
-            connections = self.seen[host.name].incoming if host.name in self.seen else ()
-            yield from ((remote, host.name) for own, remote in connections if own in self._owners)
+            connections = self.reports[host.name].incoming if host.name in self.reports else ()
+            yield from ((remote, host.name) for own, remote in connections if own in self._master_by_address)
 
     def _programs(self) -> Iterator[tuple[str, str]]:
-        for name, seen in self._staying():
-            for each in seen.outgoing:
-                if not self._follows(name, each.program):
-                    yield name, f"{each.program}, to {self._owners[each.server]}"
+        for name, report in self._staying_reports():
+            for each in report.outgoing:
+                if not self._fails_over(name, each.program):
+                    yield name, f"{each.program}, to {self._master_by_address[each.server]}"
 
-    def _follows(self, host: str, program: ClientProgram) -> bool:
+    def _fails_over(self, host: str, program: ClientProgram) -> bool:
         """Return whether a connected program switches to the remaining masters without the operator's help."""
         settings = self.cluster.settings
         if program.in_pod:
@@ -166,15 +166,15 @@ class Departure:
             return settings.kube_proxy_mode == "none"
         return host in self.balancers and program.name in _BALANCERS.get(settings.loadbalancer, _ANY_BALANCER)
 
-    def _outside(self, state: ClusterState) -> Iterator[tuple[str, str]]:
+    def _unknown_clients(self, state: ClusterState) -> Iterator[tuple[str, str]]:
         """Yield a name and a description for each connected client that is neither a pod nor a host that was read."""
-        known = {address for seen in self.seen.values() for address in seen.addresses}
-        known |= {*self._owners, *self.endpoint_addresses}
+        known = {address for report in self.reports.values() for address in report.addresses}
+        known |= {*self._master_by_address, *self.endpoint_addresses}
         names = {node.internal_ip: node.name for node in state.nodes}
         hosts = {address: name for name, host in self.cluster.hosts().items() for address in host.aliases}
         # scaler's own connections have ended by now: each request opens a new one.
         for address, master in self._incoming():
-            if address in known or self._is_internal(address) or hosts.get(address) in self.seen:
+            if address in known or self._is_internal(address) or hosts.get(address) in self.reports:
                 continue
             if address in hosts:
                 yield hosts[address], f"an unknown program, to {master}"
@@ -184,49 +184,55 @@ class Departure:
 
     def _kubeconfigs(self) -> Iterator[tuple[str, str]]:
         refused = {(each.host, each.file) for each in self.components()}
-        for name, seen in self._staying():
-            for file in seen.kubeconfigs:
+        for name, report in self._staying_reports():
+            for file in report.kubeconfigs:
                 programs = ", ".join(sorted(set(map(str, file.programs))))
                 used = f", used by {programs}" if programs else ""
                 for server in file.servers if (name, file.paths[0]) not in refused else ():
-                    if self._names_a_master(seen, server):
+                    if self._names_a_master(report, server):
                         yield from ((name, f"{path} has server: {server}{used}") for path in file.paths)
 
-    def _names_a_master(self, seen: HostClients, server: str) -> bool:
+    def _names_a_master(self, report: HostClients, server: str) -> bool:
         name = server_name(server)
-        if canonical(name) == self.cluster.settings.api_host and canonical(name) not in self._aliases:
+        if canonical(name) == self.cluster.settings.api_host and canonical(name) not in self._master_by_alias:
             return False
-        return any(each in self._owners for each in (canonical(name), *seen.resolved.get(name, ())))
+        return any(each in self._master_by_address for each in (canonical(name), *report.resolved.get(name, ())))
 
-    def _only_master(self, seen: HostClients, server: str) -> str:
+    def _only_master(self, report: HostClients, server: str) -> str:
         """Return a leaving master's name if the URL ``server`` leads only to leaving masters, else an empty string.
 
         Only names and addresses from the inventory count: any other address on the master could be a VIP.
         """
         name = server_name(server)
-        masters = [self._aliases.get(address, "") for address in seen.resolved.get(name, ())]
-        return self._aliases.get(canonical(name)) or (masters[0] if masters and all(masters) else "")
+        masters = [self._master_by_alias.get(address, "") for address in report.resolved.get(name, ())]
+        return self._master_by_alias.get(canonical(name)) or (masters[0] if masters and all(masters) else "")
 
     def _unchecked(self) -> Iterator[str]:
-        late = ((name, "the search for kubeconfigs timed out") for name, seen in self._staying() if not seen.complete)
+        late = (
+            (name, "the search for kubeconfigs timed out")
+            for name, report in self._staying_reports()
+            if not report.complete
+        )
         yield from _by_hosts([*self.failures.items(), *late])
-        read = {*self.seen, *self.failures}
+        read = {*self.reports, *self.failures}
         if skipped := [host.name for host in self.cluster.working() if host.name not in read]:
             more = f" and {len(skipped) - _SHOWN} more" if len(skipped) > _SHOWN else ""
             yield f"{', '.join(skipped[:_SHOWN])}{more}: not connected now, and beyond the limit of the search"
 
-    def _last_administrator(self) -> list[str]:
+    def _admin_kubeconfig_warnings(self) -> list[str]:
         """Return a warning if a leaving master has an administrator's kubeconfig, and no remaining master has any."""
         settings, leaving = self.cluster.settings, [host.name for host in self.leaving]
         staying = {host.name for host in self.cluster.masters} - {*leaving}
-        having = {
+        with_kubeconfig = {
             name
-            for name, seen in self.seen.items()
-            if any(_ADMINISTRATORS.fullmatch(path) for file in seen.kubeconfigs for path in file.paths)
+            for name, report in self.reports.items()
+            if any(_ADMIN_KUBECONFIGS.fullmatch(path) for file in report.kubeconfigs for path in file.paths)
         }
         # A lost master cannot be read. In an adopted cluster, assume that it had an administrator's kubeconfig.
-        had = having.intersection(leaving) or (settings.masters_from_reference and leaving[0] not in self.seen)
-        if not had or staying & {*having, *self.failures}:
+        loses_kubeconfig = with_kubeconfig.intersection(leaving) or (
+            settings.masters_from_reference and leaving[0] not in self.reports
+        )
+        if not loses_kubeconfig or staying & {*with_kubeconfig, *self.failures}:
             return []
         keep = f"keep a copy of {settings.admin_kubeconfig}; to adopt the cluster again, give it with --kubeconfig"
         return [f"no master that stays has an administrator's kubeconfig: {keep}"]

@@ -34,11 +34,11 @@ def known_issues(version: str) -> tuple[str, ...]:
     if len(found) < len(FIRST_WITH_LEARNERS):
         return ()
     if (3, 5, 1) <= found < (3, 5, 20):
-        trap = (
+        warning = (
             f"etcd {version} does not persist a promotion in its newer store: after an upgrade to 3.6 "
             "voting members come back as learners; go to 3.5.26 or newer before 3.6"
         )
-        return (trap,)
+        return (warning,)
     if (3, 5, 20) <= found < (3, 5, 24) or (3, 6, 0) <= found < (3, 6, 4):
         return (f"etcd {version} may carry an unpersisted promotion across an upgrade; newer patches fix it",)
     return ()

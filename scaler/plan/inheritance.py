@@ -19,19 +19,19 @@ if TYPE_CHECKING:
 _UNLIMITED = "1Ei"
 
 
-def of_inventory(cluster: Cluster, host: Host) -> Marks:
+def inventory_marks(cluster: Cluster, host: Host) -> Marks:
     """Return the labels and taints of the host's pool and failure domain."""
     given = cluster.carried_by(host)
     return Marks.model_validate({"labels": given.labels, "taints": [taint.model_dump() for taint in given.taints]})
 
 
-def unexplained(cluster: Cluster, state: ClusterState, old: Host, pods: Sequence[Pod], marks: Marks) -> list[Taint]:
+def suspect_taints(cluster: Cluster, state: ClusterState, old: Host, pods: Sequence[Pod], marks: Marks) -> list[Taint]:
     """Return the taints in ``marks`` that may have been set because the node ``old`` is faulty.
 
     A taint is not suspect if the inventory gives it to ``old``, if one of ``pods`` tolerates its key, if all other
     Ready nodes of the pool have it, or if its effect is PreferNoSchedule.
     """
-    keys = {taint.key for taint in of_inventory(cluster, old).taints}
+    keys = {taint.key for taint in inventory_marks(cluster, old).taints}
     keys |= {each.key for pod in pods for each in pod.spec.tolerations}
     others = {host.name for host in cluster.working(old.pool)} - {old.name}
     peers = [node for node in state.nodes if node.name in others and node.ready]

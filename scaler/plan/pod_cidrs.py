@@ -49,10 +49,13 @@ def choose_pairs(
     ``node_masks`` has the prefix length of a node's CIDR for each pod network. See ``choose`` for the other arguments.
     """
 
-    def of(network: str, cidrs: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    def in_family_of(network: str, cidrs: Mapping[str, Sequence[str]]) -> dict[str, str]:
         return {name: by_family([network], each)[network] for name, each in cidrs.items()}
 
-    chosen = [choose(network, mask, of(network, known), of(network, given)) for network, mask in node_masks.items()]
+    chosen = [
+        choose(network, mask, in_family_of(network, known), in_family_of(network, given))
+        for network, mask in node_masks.items()
+    ]
     return {name: ",".join(each[name] for each in chosen) for name in given}
 
 

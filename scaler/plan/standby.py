@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
 
-_NAMED = 20
+_MAX_LISTED = 20
 
 
 class Sizing(Value):
@@ -41,7 +41,9 @@ class Sizing(Value):
     def staying(self) -> list[str]:
         """Return a line with the reason for each node that cannot be removed; a long list is shortened."""
         lines = [f"{name} stays: {why}" for name, why in self.passed_over.items()]
-        return lines if len(lines) <= _NAMED else [*lines[:_NAMED], f"and {len(lines) - _NAMED} more stay"]
+        return (
+            lines if len(lines) <= _MAX_LISTED else [*lines[:_MAX_LISTED], f"and {len(lines) - _MAX_LISTED} more stay"]
+        )
 
     @property
     def display_name(self) -> str:

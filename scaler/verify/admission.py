@@ -11,7 +11,7 @@ from scaler.gateways.kube import resources
 from scaler.model.verify_pods import NAMESPACE_PREFIX
 from scaler.verify.manifests import JsonObject, PodPlace
 from scaler.verify.namespace import PODS, RefusedError, ScratchNamespace, refused_pods
-from scaler.verify.objects import free_pods, main_service, quick_pods
+from scaler.verify.objects import free_pods, main_service, smoke_test_pods
 from scaler.verify.quotas import Quotas
 
 if TYPE_CHECKING:
@@ -25,20 +25,22 @@ if TYPE_CHECKING:
 class Admission:
     """Adapts test objects to the admission policies, LimitRanges and ResourceQuotas of an existing namespace."""
 
-    def __init__(self, where: ScratchNamespace, image: str) -> None:
-        found = where.kube.get((resources.LIMIT_RANGES, resources.RESOURCE_QUOTAS), namespace=where.namespace)
-        ranges = [item for each in found if each["kind"] == "LimitRange" for item in each["spec"]["limits"]]
+    def __init__(self, scratch: ScratchNamespace, image: str) -> None:
+        found = scratch.kube.get((resources.LIMIT_RANGES, resources.RESOURCE_QUOTAS), namespace=scratch.namespace)
+        limit_ranges = [item for each in found if each["kind"] == "LimitRange" for item in each["spec"]["limits"]]
         self.quotas = Quotas([each for each in found if each["kind"] == "ResourceQuota"])
-        self._where = where
-        self._place = PodPlace(where.namespace, "", 0, image, where.run, where.site, tuple(ranges))
+        self._scratch = scratch
+        self._place = PodPlace(scratch.namespace, "", 0, image, scratch.run, scratch.site, tuple(limit_ranges))
         self._forms: dict[tuple[Build, tuple[Taint, ...]], PodPlace | RefusedError] = {}
 
-    def place(self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, bound: bool = False) -> PodPlace:
+    def place(
+        self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, use_node_name: bool = False
+    ) -> PodPlace:
         """Return the settings for building the test objects of ``node``.
 
-        With ``bound``, the pods set nodeName and bypass the scheduler, if the cluster admits such pods.
+        With ``use_node_name``, the pods set nodeName and bypass the scheduler, if the cluster admits such pods.
         """
-        return self._place._replace(node=node, number=number, taints=tuple(taints), bound=bound)
+        return self._place._replace(node=node, number=number, taints=tuple(taints), use_node_name=use_node_name)
 
     def admit(self, build: Build, place: PodPlace) -> list[JsonObject]:
         """Return the objects of ``build`` in a form that is admitted, and reserve their quota; create nothing.
@@ -51,8 +53,8 @@ class Admission:
         form = self._forms[key]
         if isinstance(form, RefusedError):
             raise form
-        objects = build(place._replace(bound=form.bound, seccomp=form.seccomp))
-        if why := self.quotas.take(objects):
+        objects = build(place._replace(use_node_name=form.use_node_name, seccomp=form.seccomp))
+        if why := self.quotas.reserve(objects):
             raise RefusedError(PODS, why)
         return objects
 
@@ -64,12 +66,12 @@ class Admission:
         """
         tried, errors = list[list[JsonObject]](), []
         for seccomp in (True, False):
-            for bound in (place.bound, not place.bound):
-                form = place._replace(bound=bound, seccomp=seccomp)
+            for use_node_name in (place.use_node_name, not place.use_node_name):
+                form = place._replace(use_node_name=use_node_name, seccomp=seccomp)
                 if (objects := build(form)) in tried:
                     continue
                 tried.append(objects)
-                if (error := self._where.dry_run(objects)) is None:
+                if (error := self._scratch.dry_run(objects)) is None:
                     return form
                 errors += [error] if seccomp else []
         return refused_pods(errors, "; or else: ")
@@ -90,9 +92,9 @@ class Needed(NamedTuple):
     drains: bool = False
 
 
-def try_pods(where: ScratchNamespace, needed: Needed) -> None:
+def try_pods(scratch: ScratchNamespace, needed: Needed) -> None:
     """Raise RefusedError unless an existing namespace admits the test objects."""
-    admission = Admission(where, needed.image)
+    admission = Admission(scratch, needed.image)
     if needed.drains:
         admission.admit(free_pods(["node"]), admission.place())
         admission.quotas.release()
@@ -100,25 +102,27 @@ def try_pods(where: ScratchNamespace, needed: Needed) -> None:
         admission.admit(main_service, admission.place())
         # One more pod runs on an existing node.
         for number, taints in enumerate([*needed.joining, ()]):
-            admission.admit(quick_pods, admission.place("node", number, taints, bound=True))
+            admission.admit(smoke_test_pods, admission.place("node", number, taints, use_node_name=True))
 
 
-def predict(where: ScratchNamespace, needed: Needed) -> str:
+def predict(scratch: ScratchNamespace, needed: Needed) -> str:
     """Try the test objects by dry runs; raise RefusedError for a certain refusal, return a warning for a possible one.
 
     A dry run needs an existing namespace. If the test namespace does not exist yet, similar namespaces stand in for it.
     A refusal is then certain only if all stand-ins refuse, and one stand-in has exactly the configured namespace
     labels.
     """
-    if where.exists():
-        try_pods(where, needed)
+    if scratch.exists():
+        try_pods(scratch, needed)
         return ""
-    where.open(dry_run=True)
-    labels = where.site.namespace_labels
+    scratch.open(dry_run=True)
+    labels = scratch.site.namespace_labels
     refusals: dict[str, RefusedError] = {}
-    stand_ins = _stand_ins(where.kube.get(resources.NAMESPACES, metadata_only=True), labels)
+    stand_ins = _stand_ins(scratch.kube.get(resources.NAMESPACES, metadata_only=True), labels)
     for name in stand_ins:
-        other = ScratchNamespace(where.kube, where.clock, where.run, where.site.model_copy(update={"namespace": name}))
+        other = ScratchNamespace(
+            scratch.kube, scratch.clock, scratch.run, scratch.site.model_copy(update={"namespace": name})
+        )
         try:
             try_pods(other, needed._replace(joining=needed.joining[:1]))
             break

@@ -34,14 +34,14 @@ def recheck(verification: Verification, results: Sequence[NodeResult], old: Sequ
     A check that other nodes fail too becomes ``not run``. A node that has failed any other check is not tested again.
     """
     by_node = {result.node: result for result in results}
-    doubted = [each.node for each in results if each.failed and all(x.check in CHECKS for x in each.failed)]
-    if not doubted:
+    suspects = [each.node for each in results if each.failed and all(x.check in CHECKS for x in each.failed)]
+    if not suspects:
         return list(results)
-    sound = [result.node for result in results if not result.failed][:PEERS]
+    healthy = [result.node for result in results if not result.failed][:PEERS]
     others = [node.name for node in old[: 2 * PEERS]]
-    running = verification.start([*doubted, *sound], others, every_peer=True)
-    witnesses = [name for name in (*others, *sound) if name in running]
-    comparison = _Comparison(verification, {name: by_node[name] for name in doubted})
+    running = verification.start([*suspects, *healthy], others, every_peer=True)
+    witnesses = [name for name in (*others, *healthy) if name in running]
+    comparison = _Comparison(verification, {name: by_node[name] for name in suspects})
     comparison.judge_dns(witnesses)
     dual = [name for name in witnesses if running[name].second_ip][: PEERS + 1]
     comparison.judge_second_family(dual, {node.name for node in old if _is_dual_stack(node)})
@@ -59,36 +59,36 @@ class _Comparison:
 
     def judge_dns(self, witnesses: Sequence[str]) -> None:
         """Repeat the DNS check; a second failure counts only if at least half of the witnesses pass."""
-        if names := self._failing(DNS_ANSWERS):
+        if names := self._nodes_failing(DNS_ANSWERS):
             passed = self._run((DNS_ANSWERS, name, name) for name in (*witnesses, *names))
             # A single passing witness is not enough: a DNS pod on a node with a broken network still answers its own
             # node.
             working = sum((DNS_ANSWERS, name) in passed for name in witnesses)
-            self._settle(DNS_ANSWERS, passed, works_elsewhere=working > 0 and 2 * working >= len(witnesses))
+            self._update_results(DNS_ANSWERS, passed, passes_elsewhere=working > 0 and 2 * working >= len(witnesses))
 
     def judge_second_family(self, witnesses: Sequence[str], dual_stack_nodes: set[str]) -> None:
         """Decide whether the second IP family fails only on the suspects: between pods, then through the Service."""
         service = dual_stack.SERVICE
-        repeated = [(x, name, peer) for x in _BETWEEN_NODES for name in self._failing(x) for peer in witnesses]
+        repeated = [(x, name, peer) for x in _BETWEEN_NODES for name in self._nodes_failing(x) for peer in witnesses]
         if len(witnesses) == 1:
             evidence = [(service, witnesses[0], witnesses[0])]
         else:
             evidence = [(dual_stack.REACHES, *pair) for pair in combinations(witnesses, 2)]
         passed = self._run([*evidence, *repeated] if repeated else [])
-        works = any(name in witnesses for _, name in passed) or (
+        passes_elsewhere = any(name in witnesses for _, name in passed) or (
             len(witnesses) == 1 and witnesses[0] in dual_stack_nodes
         )
-        cut_off = {name for x in _BETWEEN_NODES for name in self._failing(x) if (x, name) not in passed}
+        cut_off = {name for x in _BETWEEN_NODES for name in self._nodes_failing(x) if (x, name) not in passed}
         for check in _BETWEEN_NODES:
-            self._settle(check, passed, works_elsewhere=works)
-        if names := [name for name in self._failing(service) if name not in cut_off]:
+            self._update_results(check, passed, passes_elsewhere=passes_elsewhere)
+        if names := [name for name in self._nodes_failing(service) if name not in cut_off]:
             # The Service also forwards to the test pods on faulty nodes, so delete these pods before the next attempt.
             self._verification.delete_pods(sorted(cut_off))
             passed = self._run((service, name, name) for name in (*witnesses, *names))
-            works = any(name in witnesses for _, name in passed)
-        self._settle(service, passed, works_elsewhere=works)
+            passes_elsewhere = any(name in witnesses for _, name in passed)
+        self._update_results(service, passed, passes_elsewhere=passes_elsewhere)
 
-    def _failing(self, check: ShellCheck) -> list[str]:
+    def _nodes_failing(self, check: ShellCheck) -> list[str]:
         return [name for name, result in self.results.items() if any(x.check == check.name for x in result.failed)]
 
     def _run(self, runs: Iterable[tuple[ShellCheck, str, str]]) -> dict[tuple[ShellCheck, str], Result]:
@@ -96,7 +96,7 @@ class _Comparison:
 
         def run(check: ShellCheck, name: str, peer: str) -> Result | None:
             try:
-                return self._verification.run_line(check, name, peer)
+                return self._verification.run_shell_check(check, name, peer)
             except ScalerError:
                 return None
 
@@ -104,14 +104,14 @@ class _Comparison:
             started = [(each[:2], pool.submit(run, *each)) for each in runs]
             return {key: x for key, future in started if (x := future.result()) and x.outcome == "passed"}
 
-    def _settle(
-        self, check: ShellCheck, passed: Mapping[tuple[ShellCheck, str], Result], *, works_elsewhere: bool
+    def _update_results(
+        self, check: ShellCheck, passed: Mapping[tuple[ShellCheck, str], Result], *, passes_elsewhere: bool
     ) -> None:
-        for name in self._failing(check):
+        for name in self._nodes_failing(check):
             result = self.results[name]
             if (check, name) in passed:
                 self.results[name] = result.with_checks([passed[check, name]])
-            elif not works_elsewhere:
+            elif not passes_elsewhere:
                 failed = next(each for each in result.failed if each.check == check.name)
                 why = f"{failed.reason}, and other nodes do not pass this check either"
                 self.results[name] = result.with_checks(

@@ -18,40 +18,40 @@ if TYPE_CHECKING:
     from scaler.verify.checks import CheckTarget
     from scaler.verify.namespace import ScratchNamespace
 
-_ALL = (resources.PODS, resources.ENDPOINT_SLICES, resources.DEPLOYMENTS)
-_EVERY_SECONDS = 1.0
+_CACHED_RESOURCES = (resources.PODS, resources.ENDPOINT_SLICES, resources.DEPLOYMENTS)
+_REFRESH_SECONDS = 1.0
 
 
 class NamespaceSnapshot:
     """A cache of the test namespace's pods, EndpointSlices and Deployments, which threads share to save requests."""
 
-    def __init__(self, where: ScratchNamespace) -> None:
-        self._namespace = where
+    def __init__(self, scratch: ScratchNamespace) -> None:
+        self._namespace = scratch
         self._lock = threading.Lock()
         self._read_at = float("-inf")
         self._objects: dict[tuple[str, str], dict[str, Any]] = {}
         self._stages: dict[str, dict[str, float]] = {}
 
-    def watch_pods(self, holds: Callable[[], bool], seconds: float) -> None:
-        """Watch the pods until ``holds`` returns True, for at most ``seconds``.
+    def watch_pods(self, condition: Callable[[], bool], seconds: float) -> None:
+        """Watch the pods until ``condition`` returns True, for at most ``seconds``.
 
         This method takes no lock, so no other thread may use the snapshot meanwhile.
         """
         watcher = Watcher(self._namespace.kube, self._namespace.clock)
 
         def pending() -> bool:
-            self._keep(watcher.get(resources.PODS, namespace=self._namespace.namespace))
-            return not holds()
+            self._store(watcher.get(resources.PODS, namespace=self._namespace.namespace))
+            return not condition()
 
         watcher.wait_while(pending, timeout=seconds)
 
     def refresh(self) -> None:
         """Read the state again, unless another thread has just done so."""
         with self._lock:
-            if self._namespace.clock.monotonic() - self._read_at >= _EVERY_SECONDS:
-                self._keep(self._namespace.kube.get(_ALL, namespace=self._namespace.namespace))
+            if self._namespace.clock.monotonic() - self._read_at >= _REFRESH_SECONDS:
+                self._store(self._namespace.kube.get(_CACHED_RESOURCES, namespace=self._namespace.namespace))
 
-    def _keep(self, found: list[dict[str, Any]]) -> None:
+    def _store(self, found: list[dict[str, Any]]) -> None:
         self._read_at = self._namespace.clock.monotonic()
         ours = [each for each in found if each["metadata"]["name"].startswith(self._namespace.prefix)]
         self._objects = {(each["kind"], each["metadata"]["name"]): each for each in ours}
@@ -60,12 +60,12 @@ class NamespaceSnapshot:
             for stage in _stages(pod):
                 stages.setdefault(stage, self._read_at)
 
-    def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Refresh the snapshot until ``holds`` returns True, for at most ``seconds``; return False on a timeout."""
+    def until(self, condition: Callable[[], bool], seconds: float) -> bool:
+        """Refresh the snapshot until ``condition`` returns True, for at most ``seconds``; return False on a timeout."""
 
         def pending() -> bool:
             self.refresh()
-            return not holds()
+            return not condition()
 
         return not wait_while(self._namespace.clock, pending, timeout=seconds, every=0.3)
 
@@ -108,7 +108,7 @@ class NodeTestContext:
 
     def __init__(
         self,
-        where: ScratchNamespace,
+        scratch: ScratchNamespace,
         snapshot: NamespaceSnapshot,
         target: CheckTarget,
         stages: dict[str, float],
@@ -116,8 +116,8 @@ class NodeTestContext:
     ) -> None:
         self.target = target
         self.stages = stages
-        self.kube, self.namespace, self.clock = where.kube, where.namespace, where.clock
-        self._namespace = where
+        self.kube, self.namespace, self.clock = scratch.kube, scratch.namespace, scratch.clock
+        self._namespace = scratch
         self._snapshot = snapshot
         self._deadline = deadline
         # The timeout of the last wait as text for messages; empty unless that wait timed out.
@@ -125,7 +125,7 @@ class NodeTestContext:
 
     def pod(self, part: str) -> dict[str, Any] | None:
         """Return this node's pod for ``part``, as last read from the API; ``part`` may also be a pod's full name."""
-        return self._snapshot.pod(self._name(part))
+        return self._snapshot.pod(self._pod_name(part))
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
         """Return the objects of a kind in the test namespace, as last read from the API."""
@@ -133,7 +133,7 @@ class NodeTestContext:
 
     def ready(self, part: str) -> str:
         """Wait until this node's pod for ``part`` is Ready; return an empty string, or why the pod is not Ready."""
-        name = self._name(part)
+        name = self._pod_name(part)
 
         def runs() -> bool:
             pod = self._snapshot.pod(name)
@@ -144,10 +144,10 @@ class NodeTestContext:
         pod = self._snapshot.pod(name)
         return f"the pod {name} is not Ready: {self._namespace.why(pod) if pod else 'it does not exist'}"
 
-    def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Wait up to ``seconds`` for ``holds`` to return True; return False on a timeout."""
+    def until(self, condition: Callable[[], bool], seconds: float) -> bool:
+        """Wait up to ``seconds`` for ``condition`` to return True; return False on a timeout."""
         limit = Exact(min(scaled(seconds), self._seconds_left()))
-        in_time = self._snapshot.until(holds, limit)
+        in_time = self._snapshot.until(condition, limit)
         self.reached_limit = "" if in_time else limit_text(limit)
         return in_time
 
@@ -157,11 +157,11 @@ class NodeTestContext:
         if not left:
             raise ScalerError("the verification timed out: raise timeout_factor, or --timeout of scaler verify")
         kube = self.kube.within(Exact(max(1.0, min(scaled(_RUN_SECONDS), left))))
-        return kube.execute(self.namespace, self._name(part), ["sh", "-c", script], container=container)
+        return kube.execute(self.namespace, self._pod_name(part), ["sh", "-c", script], container=container)
 
     def delete_pod(self, part: str, seconds: float) -> str:
         """Delete this node's pod for ``part`` gracefully; return an error message if the pod outlasts ``seconds``."""
-        name, began = self._name(part), self.clock.monotonic()
+        name, began = self._pod_name(part), self.clock.monotonic()
         self.kube.delete(resources.PODS, [name], namespace=self.namespace)
         if not self.until(lambda: self._snapshot.pod(name) is None, seconds):
             return "the pod was deleted and still exists"
@@ -171,6 +171,6 @@ class NodeTestContext:
     def _seconds_left(self) -> float:
         return max(0.0, self._deadline - self.clock.monotonic())
 
-    def _name(self, part: str) -> str:
+    def _pod_name(self, part: str) -> str:
         """Return the name of this node's pod for ``part``; a ``part`` that ends in a digit is a pod's name already."""
         return part if part[-1].isdigit() else self.target.name(part)

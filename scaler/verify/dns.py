@@ -52,7 +52,7 @@ def why_unavailable(kube: Kube) -> str:
     try:
         found = [each["metadata"] for each in kube.get(resources.SERVICES, namespace=_SYSTEM) if is_service(each)]
         if not found:
-            return "" if any(map(is_service, _list(kube, resources.SERVICES))) else NO_DNS.what
+            return "" if any(map(is_service, _list(kube, resources.SERVICES))) else NO_DNS.reason
         names = {meta["name"] for meta in found}
         endpoints = [x for x in kube.get(resources.ENDPOINTS, namespace=_SYSTEM) if x["metadata"]["name"] in names]
     except ForbiddenError:
@@ -72,10 +72,10 @@ def wait_for_caches(kube: Kube, clock: Clock, names: Sequence[str]) -> dict[str,
         states: dict[str, DnsCache] = {}
         expected: dict[str, JsonObject] = {}
         for node in nodes(kube, names) if caches else ():
-            if cache := next((each for each in caches if not _kept_off(each, node)), None):
+            if cache := next((each for each in caches if not _exclusion(each, node)), None):
                 expected[node.name] = cache
             else:
-                states[node.name] = max(filter(None, (_kept_off(x, node) for x in caches)), key=lambda x: x.excused)
+                states[node.name] = max(filter(None, (_exclusion(x, node) for x in caches)), key=lambda x: x.excused)
         # Do not wait for a cache that is Ready on no existing node: it will not start on a new node either.
         starting = [name for name, cache in expected.items() if not _is_down(cache, len(expected))]
 
@@ -88,7 +88,7 @@ def wait_for_caches(kube: Kube, clock: Clock, names: Sequence[str]) -> dict[str,
             return [name for name in starting if name not in states]
 
         wait_while(clock, pending, timeout=CACHE_SECONDS, every=0.5)
-        return states | {name: _explain(kube, expected[name], name) for name in expected.keys() - states.keys()}
+        return states | {name: _not_ready_state(kube, expected[name], name) for name in expected.keys() - states.keys()}
     except ForbiddenError:
         return {}
 
@@ -114,17 +114,17 @@ def _is_down(cache: JsonObject, new_nodes: int) -> bool:
     return not status.get("numberReady") and status.get("desiredNumberScheduled", 0) > new_nodes
 
 
-def _kept_off(cache: JsonObject, node: Node) -> DnsCache | None:
+def _exclusion(cache: JsonObject, node: Node) -> DnsCache | None:
     """Return a state that explains why the cache's DaemonSet creates no pod on ``node``; None if it creates a pod."""
     pod = Pod.model_validate({"metadata": cache["metadata"], "spec": cache["spec"]["template"]["spec"]})
-    what, affinity = f"the DNS cache, DaemonSet {pod.key},", pod.spec.affinity.nodes
+    subject, affinity = f"the DNS cache, DaemonSet {pod.key},", pod.spec.affinity.nodes
     # Many clusters keep the cache off their masters, like all workloads.
     if not pod.spec.node_selector.items() <= node.metadata.labels.items() or (affinity and not affinity.selects(node)):
-        return DnsCache(f"{what} does not select the node's labels", excused=node.is_master)
+        return DnsCache(f"{subject} does not select the node's labels", excused=node.is_master)
     # Ignore node.kubernetes.io/ taints: DaemonSets tolerate a cordon, and a healthy node loses the other taints.
     keys = [x.key for x in node.spec.taints if not (tolerates(pod, x) or x.key.startswith("node.kubernetes.io/"))]
     excused = node.is_master or keys == [STARTUP_TAINT]
-    return DnsCache(f"{what} does not tolerate the taint {', '.join(keys)}", excused=excused) if keys else None
+    return DnsCache(f"{subject} does not tolerate the taint {', '.join(keys)}", excused=excused) if keys else None
 
 
 def _pods(kube: Kube, cache: JsonObject, node: str) -> list[JsonObject]:
@@ -133,7 +133,7 @@ def _pods(kube: Kube, cache: JsonObject, node: str) -> list[JsonObject]:
     return [pod for pod in found if any(x["name"] == meta["name"] for x in pod["metadata"].get("ownerReferences", ()))]
 
 
-def _explain(kube: Kube, cache: JsonObject, node: str) -> DnsCache:
+def _not_ready_state(kube: Kube, cache: JsonObject, node: str) -> DnsCache:
     """Return why the cache is not Ready on ``node``."""
     name, namespace = cache["metadata"]["name"], cache["metadata"]["namespace"]
     current = (x for x in kube.get(resources.DAEMON_SETS, namespace=namespace) if x["metadata"]["name"] == name)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 _DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
 # DaemonSets that enforce NetworkPolicies, by the names that their projects use.
-_ENGINES = (
+_POLICY_ENGINES = (
     "antrea-agent",
     "calico-node",
     "canal",
@@ -38,9 +38,9 @@ def read(kube: Kube, *, namespace: str, domain: str, dns_ip: str, outside: Seque
         dns=_first(_name(each) for each in services if _is_dns(each, dns_ip)),
         outside=tuple(outside),
         storage_class=_first(_name(each) for each in kube.get(resources.STORAGE_CLASSES) if _is_default(each)),
-        policy_engine=_first(_name(each) for each in daemonsets if _name(each) in _ENGINES),
-        balancer=_first(_name(each) for each in services if _is_balanced(each)),
-        user_namespaces=frozenset(_name(each) for each in kube.get(resources.NODES) if _maps_users(each)),
+        policy_engine=_first(_name(each) for each in daemonsets if _name(each) in _POLICY_ENGINES),
+        balancer=_first(_name(each) for each in services if _has_load_balancer(each)),
+        user_namespaces=frozenset(_name(each) for each in kube.get(resources.NODES) if _supports_user_namespaces(each)),
     )
 
 
@@ -60,11 +60,11 @@ def _is_default(storage_class: dict[str, Any]) -> bool:
     return bool(storage_class["metadata"].get("annotations", {}).get(_DEFAULT_CLASS) == "true")
 
 
-def _is_balanced(service: dict[str, Any]) -> bool:
+def _has_load_balancer(service: dict[str, Any]) -> bool:
     status = service.get("status", {}).get("loadBalancer", {})
     return service["spec"].get("type") == "LoadBalancer" and bool(status.get("ingress"))
 
 
-def _maps_users(node: dict[str, Any]) -> bool:
+def _supports_user_namespaces(node: dict[str, Any]) -> bool:
     handlers = node.get("status", {}).get("runtimeHandlers") or []
     return any(each.get("name", "") == "" and each.get("features", {}).get("userNamespaces") for each in handlers)

@@ -9,7 +9,7 @@ from scaler.model.pods import VERIFICATION
 from scaler.model.state import Taint
 from scaler.model.verify_pods import RUN_LABEL, VerifyPods
 from scaler.verify.checks import BODY_BYTES, PORT
-from scaler.verify.quotas import Size, within
+from scaler.verify.quotas import Size, fit_limit_ranges
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -31,9 +31,9 @@ _TMP = "/tmp"  # noqa: S108 - inside a container
 class PodPlace(NamedTuple):
     """The settings from which the test objects of one node are built.
 
-    ``number`` identifies the node in the names of objects. ``site`` is the inventory's verify_pods. ``ranges`` are the
-    items of the namespace's LimitRanges, and ``taints`` are the node's taints. With ``bound``, pods set nodeName and so
-    bypass the scheduler.
+    ``number`` identifies the node in the names of objects. ``site`` is the inventory's verify_pods. ``limit_ranges``
+    are the items of the namespace's LimitRanges, and ``taints`` are the node's taints. With ``use_node_name``, pods set
+    nodeName and so bypass the scheduler.
     """
 
     namespace: str
@@ -42,15 +42,15 @@ class PodPlace(NamedTuple):
     image: str
     run: str = ""
     site: VerifyPods = VerifyPods()
-    ranges: tuple[JsonObject, ...] = ()
+    limit_ranges: tuple[JsonObject, ...] = ()
     taints: tuple[Taint, ...] = ()
-    bound: bool = False
+    use_node_name: bool = False
     seccomp: bool = True
 
     @property
     def prefix(self) -> str:
         """Return the prefix of the names of all test objects."""
-        return prefix_of(self.run, self.site)
+        return name_prefix(self.run, self.site)
 
     @property
     def labels(self) -> dict[str, str]:
@@ -62,7 +62,7 @@ class PodPlace(NamedTuple):
         return f"{self.prefix}{part}-{self.number}"
 
 
-def prefix_of(run: str, site: VerifyPods) -> str:
+def name_prefix(run: str, site: VerifyPods) -> str:
     """Return the name prefix of a run's test objects; only a namespace that other objects share needs a prefix."""
     return f"scaler-{run}-" if site.namespace else ""
 
@@ -100,15 +100,15 @@ def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, *
         "readOnlyRootFilesystem": True,
         "capabilities": {"drop": ["ALL"]},
     }
-    own = {
+    defaults = {
         "name": name,
         "image": place.image,
         "imagePullPolicy": "IfNotPresent",
         "command": ["sh", "-c", script],
         "securityContext": security,
-        "resources": within(size, place.ranges),
+        "resources": fit_limit_ranges(size, place.limit_ranges),
     }
-    result = _merge_patch(_merge_patch(own, place.site.container), more)
+    result = _merge_patch(_merge_patch(defaults, place.site.container), more)
     for probe in {"startupProbe", "readinessProbe", "livenessProbe"} & more.keys():
         # The kubelet's default of 1 s is too short for an exec probe through Docker on a busy host.
         result[probe] = {"timeoutSeconds": scaled_int(5), **result[probe]}
@@ -130,10 +130,10 @@ def spec(place: PodPlace, containers: Sequence[JsonObject], **more: Any) -> Json
     """
     here = {"key": "metadata.name", "operator": "In", "values": [place.node]}
     wanted = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchFields": [here]}]}}
-    effects = {"NoExecute"} if place.bound else {"NoExecute", "NoSchedule"}
+    effects = {"NoExecute"} if place.use_node_name else {"NoExecute", "NoSchedule"}
     security: JsonObject = {"runAsNonRoot": True, "runAsUser": _NOBODY, "runAsGroup": _NOBODY, "fsGroup": _NOBODY}
-    own = {
-        **({"nodeName": place.node} if place.bound else {"affinity": {"nodeAffinity": wanted}}),
+    defaults = {
+        **({"nodeName": place.node} if place.use_node_name else {"affinity": {"nodeAffinity": wanted}}),
         "terminationGracePeriodSeconds": scaled_int(5),
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
@@ -144,7 +144,7 @@ def spec(place: PodPlace, containers: Sequence[JsonObject], **more: Any) -> Json
         ],
         "containers": list(containers),
     }
-    result = _merge_patch(_merge_patch(own, place.site.spec), more)
+    result = _merge_patch(_merge_patch(defaults, place.site.spec), more)
     mounts = [mount["name"] for each in containers for mount in each.get("volumeMounts", ())]
     scratch = [{"name": name, "emptyDir": {"sizeLimit": "1Mi"}} for name in mounts if name.startswith("tmp-")]
     return {**result, "volumes": [*result.get("volumes", ()), *scratch]}
@@ -157,8 +157,8 @@ def pod(place: PodPlace, part: str, containers: Sequence[JsonObject], **more: An
 
 def service(place: PodPlace, part: str, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a Service that selects only this node's pods for ``part``."""
-    what = {"selector": part_labels(place, part), "ports": [{"port": PORT, "targetPort": PORT}], **more}
-    return {"apiVersion": "v1", "kind": "Service", "metadata": meta(place, part, name=name), "spec": what}
+    service_spec = {"selector": part_labels(place, part), "ports": [{"port": PORT, "targetPort": PORT}], **more}
+    return {"apiVersion": "v1", "kind": "Service", "metadata": meta(place, part, name=name), "spec": service_spec}
 
 
 def _toleration(taint: Taint) -> dict[str, str]:

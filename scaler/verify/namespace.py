@@ -23,7 +23,7 @@ from scaler.gateways.kube import (
 from scaler.gateways.kube.errors import EtcdFullError, UnauthorizedError
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.model.versions import reached
-from scaler.verify.manifests import APP, prefix_of
+from scaler.verify.manifests import APP, name_prefix
 from scaler.verify.objects import verification_namespace
 
 if TYPE_CHECKING:
@@ -44,11 +44,11 @@ _ENFORCE = "pod-security.kubernetes.io/enforce"
 PODS, _NAMESPACE = "test pods", "test namespace"
 # Errors from a new namespace whose service account or quota status does not exist yet. Only the message identifies
 # them: the response has no specific reason or cause.
-_NOT_YET = ("error looking up service account", "status unknown for quota")
+_NEW_NAMESPACE_ERRORS = ("error looking up service account", "status unknown for quota")
 _NO_DRY_RUN = "does not support dry run"
-# The kinds of objects, besides pods, that a smoke test creates (_QUICK) and that a full verification adds (_FULL).
-_QUICK = (resources.SERVICES, resources.NETWORK_POLICIES)
-_FULL = (
+# The kinds of objects, besides pods, that a smoke test creates, and the kinds that a full verification adds.
+_SMOKE_TEST_KINDS = (resources.SERVICES, resources.NETWORK_POLICIES)
+_FURTHER_KINDS = (
     resources.DEPLOYMENTS,
     resources.STATEFUL_SETS,
     resources.CONFIG_MAPS,
@@ -57,7 +57,7 @@ _FULL = (
 )
 # The verify_pods settings to suggest, by words in a refusal. Policies word their refusals freely, so a match only
 # selects the hint.
-_SETTINGS = {
+_SETTINGS_BY_PATTERN = {
     r"label": "labels",
     r"annotation": "annotations",
     r"tolerat": "tolerations",
@@ -113,7 +113,7 @@ class ScratchNamespace:
         self.site = site
         self.temporary = site.namespace is None
         self.namespace = site.namespace or verification_namespace(run)
-        self.prefix = prefix_of(run, site)
+        self.prefix = name_prefix(run, site)
 
     def exists(self) -> bool:
         """Return whether verify_pods.namespace is set and exists; assume that it exists if it cannot be read."""
@@ -157,18 +157,18 @@ class ScratchNamespace:
     def dry_run(self, objects: Sequence[JsonObject]) -> KubeError | None:
         """Dry-run ``objects`` and the pods of their templates; return the API server's first refusal, or None."""
         templates = [each for each in objects if "template" in each.get("spec", {})]
-        pods = [{"apiVersion": "v1", "kind": "Pod", **_with_name(each)} for each in templates]
-        return self._when_settled(lambda: self._submit([*objects, *pods], dry_run=True))
+        pods = [{"apiVersion": "v1", "kind": "Pod", **_named_pod_template(each)} for each in templates]
+        return self._retry_while_new(lambda: self._submit([*objects, *pods], dry_run=True))
 
     def create(self, objects: Sequence[JsonObject]) -> None:
         """Create the objects that do not exist; raises RefusedError if that still fails after some seconds."""
-        create = partial(self._when_settled, partial(self._create_missing, objects))
+        create = partial(self._retry_while_new, partial(self._create_missing, objects))
         if error := wait_while(self.clock, create, timeout=REFUSED_SECONDS, every=0.5):
             raise refused_pods([error])
 
-    def offer(self, objects: Sequence[JsonObject]) -> str:
+    def create_optional(self, objects: Sequence[JsonObject]) -> str:
         """Create optional objects; return the reason if the cluster refuses them, else an empty string."""
-        error = self._when_settled(partial(self._create_missing, objects))
+        error = self._retry_while_new(partial(self._create_missing, objects))
         return _one_line(error) if error else ""
 
     def _create_missing(self, objects: Sequence[JsonObject]) -> KubeError | None:
@@ -204,13 +204,13 @@ class ScratchNamespace:
         if dropped and not reached(self.kube.version(), _STRICT_SINCE):
             raise KubeError(f'unknown field "{dropped[0]}" in verify_pods')
 
-    def _when_settled(self, request: Callable[[], KubeError | None]) -> KubeError | None:
+    def _retry_while_new(self, request: Callable[[], KubeError | None]) -> KubeError | None:
         """Retry ``request`` while a new namespace lacks its service account or quota status; return the last result."""
         errors = []
 
         def too_early() -> bool:
             errors.append(error := request())
-            return isinstance(error, ForbiddenError) and any(sign in error.detail for sign in _NOT_YET)
+            return isinstance(error, ForbiddenError) and any(sign in error.detail for sign in _NEW_NAMESPACE_ERRORS)
 
         wait_while(self.clock, too_early, timeout=ACCOUNT_SECONDS, every=0.1)
         return errors[-1]
@@ -236,7 +236,7 @@ class ScratchNamespace:
         # Pods are deleted without a grace period, since a pod on a node that is down would stay forever.
         if not self.temporary:
             delete = partial(self.kube.delete_all, namespace=self.namespace, labels=f"{RUN_LABEL}={self.run}")
-            delete((*_FULL, *_QUICK) if full else _QUICK)
+            delete((*_FURTHER_KINDS, *_SMOKE_TEST_KINDS) if full else _SMOKE_TEST_KINDS)
             delete(resources.PODS, grace_seconds=0)
             return ""
         # Delete the namespace before the pods. Otherwise a controller would create new pods, which block the next
@@ -311,14 +311,14 @@ def _settings_for(what: str, why: str) -> str:
             "in the inventory, set verify_pods.namespace to an existing namespace, or what the cluster requires in "
             "verify_pods.namespace_labels or verify_pods.namespace_annotations"
         )
-    found = [names for words, names in _SETTINGS.items() if re.search(words, why, re.IGNORECASE)]
+    found = [names for words, names in _SETTINGS_BY_PATTERN.items() if re.search(words, why, re.IGNORECASE)]
     settings = [f"verify_pods.{name}" for names in found for name in names.split(", ")]
     settings += ["verify_image"] if re.search(r"image\b|images\b|registr|\brepo", why, re.IGNORECASE) else []
     known = " or ".join(settings) or "verify_pods (labels, annotations, tolerations, spec, container)"
     return f"in the inventory, set what the cluster requires in {known}, or set {elsewhere}"
 
 
-def _with_name(controller: JsonObject) -> JsonObject:
+def _named_pod_template(controller: JsonObject) -> JsonObject:
     """Return the pod template of a controller, with the controller's name and namespace."""
     template = controller["spec"]["template"]
     return {**template, "metadata": {**controller["metadata"], **template["metadata"]}}

@@ -22,7 +22,7 @@ _SERVICE = "service-answers"
 # Each node holds two connections to the API server for each peer.
 _AT_ONCE = 6
 # If two nodes do not reach each other, a connection from each to the API's Service shows which node is faulty.
-_API = ShellCheck(
+_REACHES_API = ShellCheck(
     "reaches-api",
     "node",
     lambda _: f"nc -w {scaled_int(3)} $KUBERNETES_SERVICE_HOST $KUBERNETES_SERVICE_PORT </dev/null",
@@ -43,19 +43,23 @@ def recheck(verification: Verification, results: Sequence[NodeResult], peers: Se
     A check between nodes stays failed only if the fault is attributed to the verified node.
     """
     by_node = {result.node: result for result in results}
-    doubted = [result.node for result in results if is_in_doubt(result)]
+    suspects = [result.node for result in results if is_in_doubt(result)]
     running = verification.start(list(by_node), peers, every_peer=True)
     old = [name for name in peers if name in running][: 2 * PEERS]
-    new = sorted((name for name in by_node if name in running), key=doubted.__contains__)
+    new = sorted((name for name in by_node if name in running), key=suspects.__contains__)
     network = _Network(verification, old or new[: 2 * PEERS], new[:PEERS])
-    judged = run_each(set(doubted) & set(new), lambda name: network.judge(by_node[name]), at_once=_AT_ONCE)
+    judged = run_each(set(suspects) & set(new), lambda name: network.judge(by_node[name]), at_once=_AT_ONCE)
     by_node |= {name: result for name, result in judged.items() if not isinstance(result, ScalerError)}
     # The Service also forwards to the test pods on faulty nodes, so delete these pods before the next attempt.
-    again = [name for name in new if {x.check for x in by_node[name].failed} - cluster_faults.CHECKS == {_SERVICE}]
-    sound = {*again, *(peer for name in again for peer in by_node[name].peers)}
-    if again and (others := [name for name in running if name not in sound]):
+    retry_service = [
+        name for name in new if {x.check for x in by_node[name].failed} - cluster_faults.CHECKS == {_SERVICE}
+    ]
+    keep_pods_on = {*retry_service, *(peer for name in retry_service for peer in by_node[name].peers)}
+    if retry_service and (others := [name for name in running if name not in keep_pods_on]):
         verification.delete_pods(others)
-        for name, answer in run_each(again, lambda name: verification.run_line(_line(_SERVICE), name, name)).items():
+        for name, answer in run_each(
+            retry_service, lambda name: verification.run_shell_check(_shell_check(_SERVICE), name, name)
+        ).items():
             if not isinstance(answer, ScalerError):
                 by_node[name] = by_node[name].with_checks([answer])
     return list(by_node.values())
@@ -82,7 +86,7 @@ class _Network:
         if not links:
             # No check could run. If exec fails on the node itself, this call raises, and the node keeps its first
             # result.
-            self._verification.run_line(_line("exec-answers"), name, name)
+            self._verification.run_shell_check(_shell_check("exec-answers"), name, name)
         if links and not reached and self._is_faulty(name, list(links)):
             return result.with_checks(next(iter(links.values())))
         for peer, link in links.items():
@@ -96,25 +100,29 @@ class _Network:
         """Return whether the node ``name``, which reaches none of ``peers``, is itself at fault."""
         others = [each for each in dict.fromkeys([*peers, *self._new]) if each != name]
 
-        def works(peer: str) -> bool:
+        def reaches_another_node(peer: str) -> bool:
             return any(map(_passed, self._connect(peer, others[others.index(peer) :]).values()))
 
-        if True in run_each(peers, works).values():
+        if True in run_each(peers, reaches_another_node).values():
             return True
-        api = run_each([name, *peers], lambda each: _passed([self._verification.run_line(_API, each, each)]))
-        own, theirs = api.pop(name) is True, True in api.values()
+        api = run_each(
+            [name, *peers], lambda each: _passed([self._verification.run_shell_check(_REACHES_API, each, each)])
+        )
+        node_reaches_api, peer_reaches_api = api.pop(name) is True, True in api.values()
         # If only one end reaches the API, blame the other end. Otherwise blame the node only if it has a single peer:
         # several peers do not reach each other either, so they have a fault of their own.
-        return theirs if own != theirs else len(peers) == 1
+        return peer_reaches_api if node_reaches_api != peer_reaches_api else len(peers) == 1
 
     def _connect(self, name: str, peers: Iterable[str]) -> dict[str, list[Result]]:
         """Test both directions between ``name`` and each peer; omit peers with which a check cannot run."""
 
-        def both(peer: str) -> list[Result]:
-            found = run_each(BETWEEN_NODES, lambda check: self._verification.run_line(_line(check), name, peer))
+        def test_both_directions(peer: str) -> list[Result]:
+            found = run_each(
+                BETWEEN_NODES, lambda check: self._verification.run_shell_check(_shell_check(check), name, peer)
+            )
             return [each for each in found.values() if not isinstance(each, ScalerError)]
 
-        links = run_each((peer for peer in peers if peer != name), both)
+        links = run_each((peer for peer in peers if peer != name), test_both_directions)
         return {peer: x for peer, x in links.items() if isinstance(x, list) and len(x) == len(BETWEEN_NODES)}
 
 
@@ -128,5 +136,5 @@ def _passed(results: Iterable[Result]) -> bool:
     return all(each.outcome == "passed" for each in results)
 
 
-def _line(name: str) -> ShellCheck:
+def _shell_check(name: str) -> ShellCheck:
     return next(each for each in checks.checks() if isinstance(each, ShellCheck) and each.name == name)

@@ -28,7 +28,7 @@ def verification_namespace(run: str) -> str:
     return f"{NAMESPACE_PREFIX}{run}"
 
 
-def open_policy(place: PodPlace) -> list[JsonObject]:
+def allow_all_policy(place: PodPlace) -> list[JsonObject]:
     """Return a NetworkPolicy that allows all traffic of the test pods, in case the cluster denies traffic by default.
 
     The pods of the part "guarded" are left out, since they test that NetworkPolicies are enforced.
@@ -64,7 +64,7 @@ def optional_services(place: PodPlace, domain: str) -> dict[str, list[JsonObject
     }
 
 
-def quick_pods(place: PodPlace, **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
+def smoke_test_pods(place: PodPlace, **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
     """Return the pod for the smoke tests of a join."""
     main = container(place, "main", http_server(), **server_probes())
     return [pod(place, "main", [main], restartPolicy="Never", terminationGracePeriodSeconds=0, **more)]
@@ -85,7 +85,7 @@ def free_pods(leaving: Iterable[str]) -> Callable[[PodPlace], list[JsonObject]]:
             "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required},
             "podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [apart]},
         }
-        return quick_pods(place._replace(bound=False), affinity=affinity)
+        return smoke_test_pods(place._replace(use_node_name=False), affinity=affinity)
 
     return build
 

@@ -93,20 +93,20 @@ def _switchable_container(place: PodPlace, kind: str) -> JsonObject:
 def _ready(place: PodPlace) -> list[JsonObject]:
     return [
         service(place, "ready", "ready"),
-        pod(place, "ready", [_switchable_container(place, kind) for kind in KINDS]),
+        pod(place, "ready", [_switchable_container(place, kind) for kind in PROBE_KINDS]),
     ]
 
 
 # The kinds of probes. Each container gets its own port, since the containers of a pod share a network namespace.
-KINDS = ("exec", "tcp", "http")
+PROBE_KINDS = ("exec", "tcp", "http")
 _LIVENESS_PORTS = {"exec": 0, "tcp": 9001, "http": 9002}
 _STARTUP_PORTS = {"exec": 0, "tcp": 9003, "http": 9004}
 _READINESS_PORTS = {"exec": 0, "tcp": 9005, "http": 9006}
 # The delay of a slow start: without a startup probe, the liveness probe would kill the container in this time.
-_LATE_SECONDS = 5
+_SLOW_START_SECONDS = 5
 # The exit code with which the probe containers answer the kubelet's SIGTERM; they never exit by themselves. Events are
 # no reliable record of these kills, since a kubelet throttles a pod's events after the first twenty or so.
-TERMINATED = 7
+SIGTERM_EXIT_CODE = 7
 
 
 def terminated_by_kubelet(pod: Mapping[str, Any] | None) -> set[str]:
@@ -117,7 +117,7 @@ def terminated_by_kubelet(pod: Mapping[str, Any] | None) -> set[str]:
     return {
         name
         for name, last in ended.items()
-        if not last or last.get("reason") == "ContainerStatusUnknown" or last["exitCode"] == TERMINATED
+        if not last or last.get("reason") == "ContainerStatusUnknown" or last["exitCode"] == SIGTERM_EXIT_CODE
     }
 
 
@@ -145,7 +145,7 @@ def _fail_probe(kind: str) -> str:
 def _failing_liveness(place: PodPlace, kind: str) -> JsonObject:
     port = _LIVENESS_PORTS[kind]
     probe = {**_probe_handler(kind, port), "initialDelaySeconds": 1, "periodSeconds": 1, "failureThreshold": 2}
-    script = until_terminated(f"{_pass_probe(kind, port)}; sleep 3; {_fail_probe(kind)}", status=TERMINATED)
+    script = until_terminated(f"{_pass_probe(kind, port)}; sleep 3; {_fail_probe(kind)}", status=SIGTERM_EXIT_CODE)
     return container(place, f"live-{kind}", script, livenessProbe=probe)
 
 
@@ -155,7 +155,7 @@ def _late_startup(place: PodPlace, kind: str) -> JsonObject:
     return container(
         place,
         f"start-{kind}",
-        until_terminated(f"sleep {_LATE_SECONDS}; {_pass_probe(kind, port)}", status=TERMINATED),
+        until_terminated(f"sleep {_SLOW_START_SECONDS}; {_pass_probe(kind, port)}", status=SIGTERM_EXIT_CODE),
         startupProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": scaled_int(60)},
         # This probe would kill the container within a second if the startup probe did not delay it.
         livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1},
@@ -166,12 +166,12 @@ def _probed(place: PodPlace) -> list[JsonObject]:
     never = container(
         place,
         "start-never",
-        until_terminated("true", status=TERMINATED),
+        until_terminated("true", status=SIGTERM_EXIT_CODE),
         startupProbe={"exec": {"command": ["false"]}, "periodSeconds": 1, "failureThreshold": 2},
     )
     containers = [
-        *(_failing_liveness(place, kind) for kind in KINDS),
-        *(_late_startup(place, kind) for kind in KINDS),
+        *(_failing_liveness(place, kind) for kind in PROBE_KINDS),
+        *(_late_startup(place, kind) for kind in PROBE_KINDS),
         never,
     ]
     return [pod(place, "probed", containers)]
@@ -196,7 +196,7 @@ def _claimed(place: PodPlace) -> list[JsonObject]:
             "spec": claim,
         },
         # The pod must pass through the scheduler, or a claim with WaitForFirstConsumer is never bound.
-        pod(place._replace(bound=False), "claimed", [one], volumes=volumes),
+        pod(place._replace(use_node_name=False), "claimed", [one], volumes=volumes),
     ]
 
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 PEERS = 3
 # The number of further nodes to try if none of the first PEERS nodes is usable.
-_MORE = 30
+_FALLBACK_PEERS = 30
 _SECONDS = 5
 _PROBLEMS = {"MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"}
 
@@ -36,36 +36,40 @@ class Peers(NamedTuple):
     spare: list[str]
 
 
-def candidates(kube: Kube, names: Sequence[str], last: Sequence[str]) -> list[Node]:
+def candidates(kube: Kube, names: Sequence[str], least_preferred: Sequence[str]) -> list[Node]:
     """Return the Nodes from which to choose peers for the nodes ``names``.
 
-    In a large cluster, read only the first Nodes by name and a few of the nodes in ``last``. Read all Nodes if too few
-    of the first Nodes are Ready and schedulable.
+    In a large cluster, read only the first Nodes by name and a few of the nodes in ``least_preferred``. Read all Nodes
+    if too few of the first Nodes are Ready and schedulable.
     """
-    others, limit = {*names, *last}, len(names) + len(last) + PEERS + _MORE
+    others, limit = {*names, *least_preferred}, len(names) + len(least_preferred) + PEERS + _FALLBACK_PEERS
     first = [Node.model_validate(each) for each in kube.get(resources.NODES, limit=limit)]
     suitable = [node for node in first if node.name not in others and node.ready and not node.spec.unschedulable]
     if len(first) < limit:
         return first
-    if len(suitable) < _MORE // 2:
+    if len(suitable) < _FALLBACK_PEERS // 2:
         return api.nodes(kube)
-    missing = set(last) - {node.name for node in first}
+    missing = set(least_preferred) - {node.name for node in first}
     return first + (api.nodes(kube, sorted(missing)[:PEERS]) if missing else [])
 
 
 def choose_peers(
-    kube: Kube, names: Sequence[str], existing: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
+    kube: Kube,
+    names: Sequence[str],
+    existing: Iterable[Node],
+    least_preferred: Iterable[str],
+    hosts: Mapping[str, Host],
 ) -> Peers:
-    """Choose up to three peers for the nodes ``names``; prefer healthy, schedulable nodes that are not in ``last``.
+    """Choose up to three peers for ``names``; prefer healthy, schedulable nodes outside ``least_preferred``.
 
     Several peers are chosen, since a node may be down while it is still reported as Ready. ``hosts`` are the
     inventory's hosts, if there are any; they serve to validate a faulty kubelet's pending certificate request.
     """
-    old, deferred = [node for node in existing if node.name not in names and node.ready], set(last)
+    old, deferred = [node for node in existing if node.name not in names and node.ready], set(least_preferred)
     old.sort(key=lambda node: (_has_problem(node), node.spec.unschedulable, node.name in deferred, node.name))
     ordered = [node.name for node in old]
     usable, faulty = list[str](), dict[str, str]()
-    for batch in (ordered[:PEERS], ordered[PEERS : PEERS + _MORE]):
+    for batch in (ordered[:PEERS], ordered[PEERS : PEERS + _FALLBACK_PEERS]):
         if batch and not usable:
             errors = run_each(batch, kube.within(_SECONDS).probe_kubelet)
             # Forbidden and NotFound are no faults: not every kubeconfig may access kubelets, and not every node has a
@@ -78,7 +82,7 @@ def choose_peers(
             usable = [name for name in batch if name not in faulty][:PEERS]
     rest = [name for name in ordered if name not in usable and name not in faulty]
     # The deferred nodes, usually masters, are the first spares: they still have room when all workers are full.
-    spare = list(dict.fromkeys([*[name for name in rest if name in deferred][:PEERS], *rest]))[:_MORE]
+    spare = list(dict.fromkeys([*[name for name in rest if name in deferred][:PEERS], *rest]))[:_FALLBACK_PEERS]
     return Peers(usable, _explain_faults(kube, faulty, old, hosts), spare)
 
 

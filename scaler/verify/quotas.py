@@ -18,9 +18,9 @@ _SCOPES = {"NotBestEffort", "NotTerminating"}
 _ALIASES = {"cpu": "requests.cpu", "memory": "requests.memory", "count/pods": "pods", "count/services": "services"}
 
 
-def within(wanted: Size, ranges: Iterable[JsonObject]) -> Size:
+def fit_limit_ranges(wanted: Size, limit_ranges: Iterable[JsonObject]) -> Size:
     """Return the requests and limits nearest to ``wanted`` that the items of LimitRanges allow."""
-    items = [item for item in ranges if item.get("type") in {"Container", "Pod"}]
+    items = [item for item in limit_ranges if item.get("type") in {"Container", "Pod"}]
     result = {kind: dict(values) for kind, values in wanted.items()}
     for name in wanted["limits"]:
         least, most, ratios = (
@@ -49,31 +49,31 @@ class Quotas:
             if set(quota["spec"].get("scopes", ())) <= _SCOPES and not quota["spec"].get("scopeSelector")
             for name, hard in quota["spec"].get("hard", {}).items()
         }
-        self._taken = Resources()
+        self._reserved = Resources()
 
     def __bool__(self) -> bool:
         """Return whether the namespace has a quota."""
         return bool(self._left)
 
-    def take(self, objects: Sequence[JsonObject]) -> str:
+    def reserve(self, objects: Sequence[JsonObject]) -> str:
         """Reserve quota for ``objects``; return an empty string, or a message about the quota that is too small."""
         needed = Resources()
         for item in objects:
             needed.add(_usage(item))
         for (quota, name), left in self._left.items():
             key = _ALIASES.get(name, name)
-            if needed[key] and (total := self._taken[key] + needed[key]) > left:
+            if needed[key] and (total := self._reserved[key] + needed[key]) > left:
                 unit = key.rpartition(".")[2]
                 return (
                     f"ResourceQuota {quota} has {quantity(unit, max(left, 0))} of {name} left, "
                     f"and the test objects need at least {quantity(unit, total)}"
                 )
-        self._taken.add(needed)
+        self._reserved.add(needed)
         return ""
 
     def release(self) -> None:
         """Release all reservations."""
-        self._taken.clear()
+        self._reserved.clear()
 
 
 def _used(quota: JsonObject) -> Mapping[str, str]:

@@ -17,7 +17,7 @@ from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, Peer, She
 from scaler.verify.context import NamespaceSnapshot, NodeTestContext
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION, RefusedError
-from scaler.verify.objects import main_service, open_policy, optional_services, quick_pods, volume_content
+from scaler.verify.objects import allow_all_policy, main_service, optional_services, smoke_test_pods, volume_content
 from scaler.verify.parts import PARTS
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ _AT_ONCE = 64
 # Each check of a node may hold a connection to the API server.
 _NODES_AT_ONCE = 12
 # The parts that peers get too, besides the main pod.
-_ON_PEERS = {"port", "ping", "host"}
+_PARTS_ON_PEERS = {"port", "ping", "host"}
 
 
 class Verification:
@@ -49,7 +49,7 @@ class Verification:
 
     def __init__(
         self,
-        where: ScratchNamespace,
+        scratch: ScratchNamespace,
         facts: ClusterFeatures,
         chosen: Sequence[Check],
         *,
@@ -58,11 +58,11 @@ class Verification:
         all_peers: bool = False,
         quick: bool = False,
     ) -> None:
-        self._namespace = where
+        self._namespace = scratch
         self._facts = facts
-        self._wanted = chosen
+        self._requested_checks = chosen
         # The checks that run on this batch, and the reason for each part or shared Service that the cluster refuses.
-        self._chosen = chosen
+        self._admitted_checks = chosen
         self._refused: dict[str, str] = {}
         self._refused_services: dict[str, str] = {}
         self._image = image
@@ -70,10 +70,10 @@ class Verification:
         self._all_peers = all_peers
         self._quick = quick
         # The peers whose test pod is Ready, and the spec of each test Service by name.
-        self._running: list[str] = []
+        self._ready_peers: list[str] = []
         self._services: dict[str, dict[str, Any]] = {}
         self._places: dict[str, PodPlace] = {}
-        self._snapshot = NamespaceSnapshot(where)
+        self._snapshot = NamespaceSnapshot(scratch)
         self._created_at = 0.0
         self._deadline = 0.0
         self.unusable: dict[str, str] = {}
@@ -85,7 +85,7 @@ class Verification:
 
     def begin(self, holder: str = "") -> None:
         """Create the namespace and the shared objects."""
-        hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._wanted)
+        hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._requested_checks)
         self._namespace.open(holder if self._namespace.temporary else "", privileged=hosts)
         self._admission = Admission(self._namespace, self._image)
         place = self._admission.place()
@@ -95,10 +95,15 @@ class Verification:
         if holder:
             service["metadata"]["annotations"][HOLDER_ANNOTATION] = holder
         self._namespace.create([service, *([] if self._quick else volume_content(place))])
-        self._namespace.offer(open_policy(place))
-        needed = {name for check in self._wanted for name in check.needs if name != "balanced" or self._facts.balancer}
+        self._namespace.create_optional(allow_all_policy(place))
+        needed = {
+            name
+            for check in self._requested_checks
+            for name in check.needs
+            if name != "balanced" or self._facts.balancer
+        }
         for name, objects in optional_services(place, self._facts.domain).items():
-            if name in needed and (why := self._namespace.offer(objects)):
+            if name in needed and (why := self._namespace.create_optional(objects)):
                 self._refused_services[name] = why
         if self._admission.quotas and not self._quick:
             # Read the quotas again, since the shared objects now use some of them.
@@ -132,8 +137,10 @@ class Verification:
             # Wait for the other peers too: the first Ready peer may be the only peer without the second IP family.
             self._wait_for_pods([], peers if any(map(self._is_ready, peers)) and not every_peer else [], all)
         addresses = {name: self._peer(name) for name in (*names, *peers) if self._is_ready(name)}
-        self._running = sorted(filter(addresses.__contains__, peers), key=lambda name: not addresses[name].second_ip)
-        for name in peers if every_peer or not self._running else ():
+        self._ready_peers = sorted(
+            filter(addresses.__contains__, peers), key=lambda name: not addresses[name].second_ip
+        )
+        for name in peers if every_peer or not self._ready_peers else ():
             if name not in addresses:
                 self.unusable[name] = self._why_not_ready(name)
         return addresses
@@ -150,15 +157,15 @@ class Verification:
         Network checks use ``peers``, the ``spare`` nodes if no peer runs a pod, or else the other nodes in ``names``.
         """
         addresses = self.start(names, peers)
-        if spare and addresses and not self._running:
+        if spare and addresses and not self._ready_peers:
             self.delete_pods(peers)
             addresses = self.start(names, spare)
-        if peers and not self._running and self._all_peers:
+        if peers and not self._ready_peers and self._all_peers:
             why = "; ".join(f"{name}: {why}" for name, why in self.unusable.items())
             raise ScalerError(f"{NO_PEER}: {why}", hint="name other nodes with --peer, or leave the option out")
 
         def verify_node(name: str) -> NodeResult:
-            partners = self._running or _others(name, [each for each in names if each in addresses])
+            partners = self._ready_peers or _rotated_without(name, [each for each in names if each in addresses])
             result = self._verify_node(
                 name, [addresses[each] for each in partners][: None if self._all_peers else 1], addresses
             )
@@ -174,7 +181,7 @@ class Verification:
             results.append(result)
         return results
 
-    def run_line(self, check: ShellCheck, name: str, peer: str) -> Result:
+    def run_shell_check(self, check: ShellCheck, name: str, peer: str) -> Result:
         """Run one shell check for the node ``name`` against ``peer``; raises ScalerError if the check cannot run."""
         if not (self._is_ready(name) and self._is_ready(peer)):
             raise ScalerError(f"the pod on {name} or on {peer} no longer runs")
@@ -188,7 +195,7 @@ class Verification:
         pods = [self._places[name].name("main") for name in names]
         self._namespace.kube.delete(resources.PODS, pods, namespace=self._namespace.namespace, grace_seconds=0)
 
-    def end(self, names: Sequence[str]) -> None:
+    def delete_batch(self, names: Sequence[str]) -> None:
         """Delete the workloads and Services of the nodes ``names``, to free resources for the next batch."""
         numbers = ",".join(str(self._places[name].number) for name in names)
         self._namespace.kube.within(checks.DELETION_SECONDS).delete_all(
@@ -204,14 +211,16 @@ class Verification:
         new = [name for name in names if name not in self._places]
         taints = {node.name: taints_of(node) for node in nodes(self._namespace.kube, new)} if new else {}
         for name in new:
-            self._places[name] = self._admission.place(name, len(self._places), taints.get(name, ()), bound=self._quick)
+            self._places[name] = self._admission.place(
+                name, len(self._places), taints.get(name, ()), use_node_name=self._quick
+            )
 
     def _main_pods(self, names: Sequence[str], peers: Sequence[str]) -> tuple[list[dict[str, Any]], list[str]]:
         """Return the main part's objects for all nodes, and the peers whose main pod is admitted.
 
         Raises RefusedError if the pod of a verified node, or of a required peer, is refused.
         """
-        build = quick_pods if self._quick else PARTS["main"].objects
+        build = smoke_test_pods if self._quick else PARTS["main"].objects
         pods = [item for name in names for item in self._admission.admit(build, self._places[name])]
         admitted: list[str] = []
         for name in peers:
@@ -228,26 +237,28 @@ class Verification:
     def _other_parts(self, names: Sequence[str], peers: Sequence[str]) -> list[dict[str, Any]]:
         """Choose the checks whose parts are admitted on all nodes; return the objects of these parts, except "main"."""
         self._refused = dict(self._refused_services)
-        needed = {part for check in self._wanted for part in _parts_of(check)} - {"main"}
+        needed = {part for check in self._requested_checks for part in _parts_of(check)} - {"main"}
         objects = {}
         for part in (part for part in PARTS.values() if part.name in needed):
             on = [
                 name
-                for name in (*names, *(peers if part.name in _ON_PEERS else ()))
+                for name in (*names, *(peers if part.name in _PARTS_ON_PEERS else ()))
                 if part.supported(self._facts, name)
             ]
             try:
                 objects[part.name] = [i for name in on for i in self._admission.admit(part.objects, self._places[name])]
             except RefusedError as e:
                 self._refused[part.name] = e.why
-        self._chosen = [check for check in self._wanted if not _parts_of(check) & self._refused.keys()]
-        used = {part for check in self._chosen for part in _parts_of(check)}
+        self._admitted_checks = [
+            check for check in self._requested_checks if not _parts_of(check) & self._refused.keys()
+        ]
+        used = {part for check in self._admitted_checks for part in _parts_of(check)}
         return [item for part, items in objects.items() if part in used for item in items]
 
-    def _not_run(self) -> list[Result]:
+    def _refused_results(self) -> list[Result]:
         return [
             Result(check=check.name, group=check.group, outcome="not run", reason=self._refused[min(refused)])
-            for check in self._wanted
+            for check in self._requested_checks
             if (refused := _parts_of(check) & self._refused.keys())
         ]
 
@@ -258,7 +269,7 @@ class Verification:
 
         A node whose main pod has failed is not waited for.
         """
-        hosts = any("host" in _parts_of(check) for check in self._chosen)
+        hosts = any("host" in _parts_of(check) for check in self._admitted_checks)
 
         def states(on: Sequence[str]) -> list[bool]:
             alive = (name for name in on if self._status(name).get("phase") != "Failed")
@@ -309,16 +320,16 @@ class Verification:
         if name in addresses:
             results = self._run_checks(self._context(name, peers, addresses[name], stages))
         elif self._quick and self._is_full(name):
-            results = _all_not_run(self._chosen, f"the node is full: {self._why_not_ready(name)}")
+            results = _all_not_run(self._admitted_checks, f"the node is full: {self._why_not_ready(name)}")
         else:
-            results = _results_without_pod(self._chosen, self._why_not_ready(name), self._seconds)
+            results = _results_without_pod(self._admitted_checks, self._why_not_ready(name), self._seconds)
         seconds = self._namespace.clock.monotonic() - (self._created_at if name in addresses else began)
         return NodeResult(
             node=name,
             peers=tuple(peer.name for peer in peers),
             seconds=round(seconds, 2),
             stages=stages,
-            checks=tuple(sorted([*results, *self._not_run()], key=lambda each: (each.group, each.check))),
+            checks=tuple(sorted([*results, *self._refused_results()], key=lambda each: (each.group, each.check))),
         )
 
     def _context(self, name: str, peers: Sequence[Peer], own: Peer, stages: dict[str, float]) -> NodeTestContext:
@@ -342,24 +353,26 @@ class Verification:
         for first in (True, False):
             with Threads(_AT_ONCE) as pool:
                 shell_checks = [pool.submit(self._run_side, context, side, first=first) for side in SIDES]
-                by_api = [each for each in self._chosen if isinstance(each, ApiCheck) and not each.last and not first]
+                by_api = [
+                    each for each in self._admitted_checks if isinstance(each, ApiCheck) and not each.last and not first
+                ]
                 api_checks = [pool.submit(_run_api_check, each, context) for each in by_api]
                 results += [result for each in shell_checks for result in each.result()]
                 results += [each.result() for each in api_checks]
-        last = [each for each in self._chosen if isinstance(each, ApiCheck) and each.last]
+        last = [each for each in self._admitted_checks if isinstance(each, ApiCheck) and each.last]
         return results + [_run_api_check(each, context) for each in last]
 
     def _run_side(self, context: NodeTestContext, side: Side, *, first: bool) -> list[Result]:
         """Run the shell checks of one side: on the verified node, or on its peers."""
-        lines = checks.lines(self._chosen, side, first=first)
+        lines = checks.shell_checks_for(self._admitted_checks, side, first=first)
         if not lines:
             return []
         part, on_peers = SIDES[side]
         if not on_peers:
             return self._run_lines(context, lines, context.target.name(part))
         peers = [peer.name for peer in context.target.peers]
-        if self._running and not self._all_peers:
-            return self._run_on_any(context, lines, part, dict.fromkeys([*peers, *self._running]))
+        if self._ready_peers and not self._all_peers:
+            return self._run_on_any(context, lines, part, dict.fromkeys([*peers, *self._ready_peers]))
         by_peer = [self._run_lines(context, lines, self._places[name].name(part), name) for name in peers]
         # Without a peer, each check reports that it does not apply.
         return _worst(by_peer) if by_peer else checks.results(lines, "", context.target)
@@ -419,7 +432,7 @@ def _parts_of(check: Check) -> set[str]:
     return {*check.needs, *part}
 
 
-def _others(name: str, names: Sequence[str]) -> list[str]:
+def _rotated_without(name: str, names: Sequence[str]) -> list[str]:
     """Return ``names`` without ``name``, rotated to begin after it, so that each node gets a different first peer."""
     at = names.index(name) if name in names else 0
     return [each for each in (*names[at:], *names[:at]) if each != name]
@@ -437,7 +450,7 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
         result = f"unexpected response: {type(e).__name__}: {e}"
     seconds = round(context.clock.monotonic() - began, 2)
     if isinstance(result, Absent):
-        return Result(check=check.name, group=check.group, outcome="not there", reason=result.what, seconds=seconds)
+        return Result(check=check.name, group=check.group, outcome="not there", reason=result.reason, seconds=seconds)
     outcome = "failed" if result else "passed"
     reason = " ".join(result.split())
     if reason and context.reached_limit:
@@ -447,7 +460,7 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
 
 def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
     """Return a failure for each check of a node whose main pod does not run; the most basic check has the reason."""
-    explained = checks.most_basic(chosen)
+    explained = checks.most_basic_check(chosen)
     text = f"the pod does not run after {limit_text(min(scaled(START_SECONDS), seconds))}: {why}"
     return [
         Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else _NOT_TRIED)
@@ -461,7 +474,7 @@ def _all_not_run(chosen: Sequence[Check], why: str) -> list[Result]:
 
 def _without_peer(result: Result) -> Result:
     """Change a result that lacked a peer to "not run": the cluster has other nodes, but none runs a test pod."""
-    needs_peer = result.outcome == "not there" and result.reason == checks.OTHER_NODE.what
+    needs_peer = result.outcome == "not there" and result.reason == checks.NO_OTHER_NODE.reason
     return result.model_copy(update={"outcome": "not run", "reason": NO_PEER}) if needs_peer else result
 
 

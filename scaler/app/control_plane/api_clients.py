@@ -18,7 +18,7 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.timeouts import scaled
-from scaler.plan.departure import Departure, of_one_master
+from scaler.plan.departure import Departure, direct_clients
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -54,7 +54,7 @@ def find_clients(session: Session, seen: Mapping[str, Running], *, seconds: floa
     more = dict([(host.name, host) for host in nodes if host.name not in seen][:LIMIT])
     results = run_each(more, lambda name: running.inspect(session.ssh, more[name], etcd=False), seconds=seconds)
     every = {**seen, **{name: each for name, each in results.items() if not isinstance(each, ScalerError)}}
-    return [client for name, each in every.items() for client in of_one_master(cluster, name, each.kubeconfigs)]
+    return [client for name, each in every.items() for client in direct_clients(cluster, name, each.kubeconfigs)]
 
 
 def may_leave(
@@ -71,7 +71,7 @@ def may_leave(
     departure = Departure(
         cluster=cluster,
         leaving=tuple(hosts),
-        seen=dict(masters),
+        reports=dict(masters),
         other_addresses={name: _addresses(session, cluster.hosts()[name]) for name in masters},
         endpoint_addresses=endpoint.addresses_of(cluster.settings.api_host),
         balancers={each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster) if each.host},
@@ -100,7 +100,7 @@ def _addresses(session: Session, host: Host) -> Collection[str]:
 def _read_hosts(session: Session, departure: Departure, needed: Collection[str]) -> None:
     """Read all ``needed`` hosts that stay, and as many other workers as the limits allow, into ``departure``."""
     leaving, servers = {host.name for host in departure.leaving}, departure.addresses
-    port = next((each.api_port for each in departure.seen.values() if each.api_port), lb.API_SERVER_PORT)
+    port = next((each.api_port for each in departure.reports.values() if each.api_port), lb.API_SERVER_PORT)
     first = [host for name, host in departure.cluster.hosts().items() if name in needed and name not in leaving]
     others = [host for host in departure.cluster.working() if host.name not in needed]
     end = session.clock.monotonic() + scaled(SEARCH_SECONDS)
@@ -113,7 +113,7 @@ def _read_hosts(session: Session, departure: Departure, needed: Collection[str])
         if isinstance(result, ScalerError):
             departure.failures[name] = result.message.removeprefix(f"{name}: ")
         elif result:
-            departure.seen[name] = result
+            departure.reports[name] = result
 
 
 def _describe_clients(clients: Sequence[ApiClient]) -> list[str]:

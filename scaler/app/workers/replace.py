@@ -86,7 +86,7 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
 def _with_marks(session: Session, state: ClusterState, plan: Plan, request: WorkerReplacement) -> Plan:
     """Return ``plan`` with the labels and taints that the new node inherits, and has kept on standby."""
     cluster, old, new = session.cluster, plan.leaving[0], plan.joining[0]
-    node, given = state.node(old.name), inheritance.of_inventory(cluster, new).keys
+    node, given = state.node(old.name), inheritance.inventory_marks(cluster, new).keys
     marks = plan.marks.get(new.name, Marks()) | (node_marks.shared([node]) if node else Marks())
     unused = sorted(set(request.no_inherit) - (marks.keys - given))
     warnings = [
@@ -94,7 +94,7 @@ def _with_marks(session: Session, state: ClusterState, plan: Plan, request: Work
     ]
     marks = request.marks or marks.without(request.no_inherit)
     running = pods.on_node(session.kube, old.name) if marks.taints else []
-    for taint in inheritance.unexplained(cluster, state, old, running, marks.without(given)):
+    for taint in inheritance.suspect_taints(cluster, state, old, running, marks.without(given)):
         word = Marks(taints=(taint,)).words[0]
         about = f"the taint {word}, which is not of the pool, and which no pod of {old.name} names in a toleration"
         if request.all_taints:
@@ -112,7 +112,7 @@ def _with_marks(session: Session, state: ClusterState, plan: Plan, request: Work
 def _with_forecast(session: Session, state: ClusterState, plan: Plan, old: Node, request: WorkerReplacement) -> Plan:
     """Return ``plan`` with the pods that the new node does not accept either; may raise PreflightError."""
     host, drain = plan.joining[0], request.drain
-    marks = plan.marks.get(host.name, Marks()) | inheritance.of_inventory(session.cluster, host)
+    marks = plan.marks.get(host.name, Marks()) | inheritance.inventory_marks(session.cluster, host)
     new = inheritance.expected_node(host.name, old, marks, request.no_inherit)
     after = state.model_copy(update={"nodes": (new, *(node for node in state.nodes if node.name != new.name))})
     allowing = drain.model_copy(update={"allow_pending": True})

@@ -29,7 +29,7 @@ def data(found: Adopted) -> dict[str, Any]:
         "variables": {each.name: each.model_dump(mode="json", exclude={"name"}) for each in found.variables},
         "commands": {
             each.name: {
-                "works": each.works,
+                "works": each.supported,
                 "why": hints.for_cluster(each.why),
                 "obstacles": [dict(o) for o in each.obstacles],
             }
@@ -69,8 +69,8 @@ def show(found: Adopted) -> None:
 def _command_lines(commands: Sequence[Command]) -> Iterator[str]:
     """Yield the commands by their state, then each obstacle once."""
     states, obstacles = dict[tuple[str, str], list[str]](), dict[tuple[str, str], list[str]]()
-    for each in sorted(commands, key=lambda each: (not each.works, bool(each.obstacles))):
-        state = ("not yet" if each.works else "refused", "") if each.obstacles else ("work", each.note)
+    for each in sorted(commands, key=lambda each: (not each.supported, bool(each.obstacles))):
+        state = ("not yet" if each.supported else "refused", "") if each.obstacles else ("work", each.note)
         states.setdefault(state, []).append(each.name)
         for obstacle in each.obstacles:
             obstacles.setdefault((obstacle.message, obstacle.next), []).append(each.name)

@@ -36,7 +36,7 @@ def place(
     """Write binaries, certificates and files of one host."""
     layout = build.layout
     for each in layout.programs:
-        for name in each.names if host in build.of(each.hosts) else ():
+        for name in each.names if host in build.hosts_in(each.hosts) else ():
             program = _local(host, f"{each.to}/{name}")
             shutil.copyfile(programs[each.stand_in or name], program)
             program.chmod(0o755)
@@ -45,7 +45,7 @@ def place(
         _write(host, ca.key, build.cas[key].key, mode=0o600)
     filled = partial(build.filled, host=host)
     for wanted in layout.certificates:
-        if host in build.of(wanted.hosts):
+        if host in build.hosts_in(wanted.hosts):
             name, sans = filled(wanted.name), filled(wanted.sans)
             subject = CertificateSubject(name, wanted.organization, *_split(sans.split()))
             pair = with_quirks(build.issue(wanted.ca, subject), build.cas[wanted.ca], wanted)
@@ -54,7 +54,7 @@ def place(
             _write(host, filled(wanted.certificate), pair.certificate)
             _write(host, filled(wanted.key), pair.key, mode=0o600)
     for path, file in layout.files.items():
-        if host in build.of(file.hosts):
+        if host in build.hosts_in(file.hosts):
             _write(host, path, filled(file.text).encode(), mode=0o600 if file.secret else 0o644)
     _prepare(build, host)
 
@@ -63,10 +63,10 @@ def _prepare(build: Build, host: LabMachine) -> None:
     if host.spec.vm:
         _send(host)
         host.exec(["sh", "-ec", _PREPARE])
-    if host in build.of("nodes"):
+    if host in build.hosts_in("nodes"):
         host.exec(["sysctl", "--load=/etc/sysctl.d/95-k8s.conf"])
     for path, hosts in build.layout.private_directories.items():
-        if host in build.of(hosts):
+        if host in build.hosts_in(hosts):
             host.exec(["install", "-d", "-m", "0700", path])
 
 

@@ -23,7 +23,7 @@ def of_cluster(build: Build) -> str:
     """Return the Nodes with their pod CIDRs, the DNS of the cluster, and the layout's own objects."""
     nodes = []
     for role, kind in build.layout.nodes.items():
-        for host in build.of(role):
+        for host in build.hosts_in(role):
             cidr = build.places[host.name].pod_cidr
             # Calico does not use the pod CIDRs, which the controller manager may then allocate in both families.
             fixed = {"calico": False, "flannel": True}.get(build.choices.network.component, kind.pod_cidr)
@@ -51,7 +51,7 @@ def of_network(build: Build, store: Path) -> list[JsonObject]:
     if client:
         paths = {"ca": layout.cas[client.ca].certificate, "cert": client.certificate, "key": client.key}
         pems = {name: master.exec(["cat", path]).out for name, path in paths.items()}
-        calico.use_etcd(found, ",".join(f"https://{each.address}:2379" for each in build.of("etcd")), paths, pems)
+        calico.use_etcd(found, ",".join(f"https://{each.address}:2379" for each in build.hosts_in("etcd")), paths, pems)
     for pod in (each["spec"]["template"]["spec"] for each in found if each["kind"] in {"DaemonSet", "Deployment"}):
         for volume in pod.get("volumes", ()):
             if volume.get("hostPath", {}).get("path") == "/opt/cni/bin":

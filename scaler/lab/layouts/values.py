@@ -59,10 +59,10 @@ class Build(NamedTuple):
     balancers: tuple[LabMachine, ...]
     choices: LabChoices
 
-    def of(self, hosts: Group) -> tuple[LabMachine, ...]:
+    def hosts_in(self, hosts: Group) -> tuple[LabMachine, ...]:
         """Return the hosts that a data file calls ``hosts``."""
         if hosts == "nodes":
-            return tuple(host for role in self.layout.nodes for host in self.of(role))
+            return tuple(host for role in self.layout.nodes for host in self.hosts_in(role))
         if hosts == "all":
             return tuple(
                 {each.name: each for each in (*self.masters, *self.workers, *self.etcd, *self.balancers)}.values()
@@ -90,7 +90,7 @@ class Build(NamedTuple):
 
 def _values(build: Build, host: LabMachine) -> dict[str, Any]:
     """Return what the templates of ``host`` may use."""
-    places = [build.places[each.name] for each in build.of("nodes")]
+    places = [build.places[each.name] for each in build.hosts_in("nodes")]
     masters = [build.places[each.name] for each in build.masters]
     own = build.places[host.name]
     front = (*build.balancers, *build.masters)[0]
@@ -115,7 +115,7 @@ def _values(build: Build, host: LabMachine) -> dict[str, Any]:
         "etcd_servers": ",".join(f"https://{each.address}:2379" for each in masters),
         "masters": masters,
         "workers": [build.places[each.name] for each in build.workers],
-        "members": [build.places[each.name] for each in build.of("etcd")],
+        "members": [build.places[each.name] for each in build.hosts_in("etcd")],
         "endpoint": endpoint,
         "api_port": port,
         "api": f"https://{endpoint}:{port}",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.plan.drain.fates import empty_dir_losses
-from scaler.plan.drain.obstacles import Cause, Obstacle, of_pods
+from scaler.plan.drain.obstacles import Cause, Obstacle, loss_obstacles
 from scaler.plan.pods import Fate
 
 if TYPE_CHECKING:
@@ -22,14 +22,14 @@ SCALE_DOWN_DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
 
 
-def of_node(node: Node) -> Iterator[Obstacle]:
+def node_protections(node: Node) -> Iterator[Obstacle]:
     """Yield an obstacle for each annotation that protects ``node`` from removal."""
     for key in (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT):
-        if found := _unless(node.metadata.annotations, key, "false"):
+        if found := _protecting_annotation(node.metadata.annotations, key, "false"):
             yield Obstacle(node.name, Cause.protected, f"the Node ({found})")
 
 
-def of_pod(pod: Pod) -> Iterator[Obstacle]:
+def pod_protections(pod: Pod) -> Iterator[Obstacle]:
     """Yield an obstacle if an annotation of ``pod`` protects the pod's node from removal.
 
     As in the two autoscalers, only Karpenter's annotation counts on a DaemonSet's pod or a static pod.
@@ -37,9 +37,9 @@ def of_pod(pod: Pod) -> Iterator[Obstacle]:
     annotations = pod.metadata.annotations
     if not annotations or pod.finished or pod.metadata.deleted:
         return
-    found = _unless(annotations, DO_NOT_DISRUPT, "false")
+    found = _protecting_annotation(annotations, DO_NOT_DISRUPT, "false")
     if not (found or pod.mirror or (pod.owner and pod.owner.kind == "DaemonSet")):
-        found = _unless(annotations, SAFE_TO_EVICT, "true")
+        found = _protecting_annotation(annotations, SAFE_TO_EVICT, "true")
     if found:
         yield Obstacle(pod.spec.node, Cause.protected, f"{pod.key} ({found})")
 
@@ -51,11 +51,13 @@ def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Dr
     """
     for each in leaving:
         if drain.respect_annotations:
-            yield from of_pod(pods[each.key])
-        yield from of_pods([without_accepted(each, pods[each.key]) if drain.respect_annotations else each], drain)
+            yield from pod_protections(pods[each.key])
+        yield from loss_obstacles(
+            [without_accepted_losses(each, pods[each.key]) if drain.respect_annotations else each], drain
+        )
 
 
-def without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
+def without_accepted_losses(leaving: Leaving, pod: Pod) -> Leaving:
     """Return ``leaving`` without the losses that the pod's safe-to-evict annotations accept.
 
     The annotations can accept the loss of emptyDirs and of the pod itself, but never the loss of a persistent volume.
@@ -71,7 +73,7 @@ def without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
     return leaving.model_copy(update={"loses": loses, "fate": fate})
 
 
-def _unless(annotations: Mapping[str, str], key: str, harmless: str) -> str:
+def _protecting_annotation(annotations: Mapping[str, str], key: str, harmless: str) -> str:
     """Return KEY=VALUE if the annotation is set to any value but ``harmless``, else an empty string."""
     value = annotations.get(key, harmless)
     return "" if value.strip().lower() == harmless else f"{key}={value}"

@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 
 class Blocked(NamedTuple):
-    """A pod whose eviction a PodDisruptionBudget blocks; ``final`` means that waiting does not help."""
+    """A pod whose eviction a PodDisruptionBudget blocks; ``permanent`` means that waiting does not help."""
 
     pod: Pod
     budget: Budget
     reason: str
-    final: bool
+    permanent: bool
 
 
 def find_blocked(budgets: Sequence[Budget], evicted: Sequence[Pod], lost: Collection[str]) -> Iterator[Blocked]:
@@ -32,15 +32,15 @@ def find_blocked(budgets: Sequence[Budget], evicted: Sequence[Pod], lost: Collec
         if len(guards[pod.key]) > 1:
             names = " and ".join(budget.key for budget in guards[pod.key])
             reason = f"PodDisruptionBudgets {names} select it, and the API evicts no pod that has more than one"
-            yield Blocked(pod, guards[pod.key][0], reason, final=True)
+            yield Blocked(pod, guards[pod.key][0], reason, permanent=True)
     for budget in {each[0].key: each[0] for each in guards.values() if len(each) == 1}.values():
-        held = [pod for pod in running if guards[pod.key] == [budget] and not _is_exempt(budget, pod)]
-        never = _never(budget, sum(pod.key in lost and pod.ready for pod in held))
+        blocked = [pod for pod in running if guards[pod.key] == [budget] and not _is_exempt(budget, pod)]
+        never = _why_never_allowed(budget, sum(pod.key in lost and pod.ready for pod in blocked))
         # A controller that owns the budget may move the pod, or change the budget, once the node is cordoned.
-        final = bool(never) and not budget.metadata.owners
+        permanent = bool(never) and not budget.metadata.owners
         if never or (budget.current and not budget.status.allowed):
             reason = never or f"{budget.display_name} allows no eviction at the moment"
-            yield from (Blocked(pod, budget, reason, final) for pod in held)
+            yield from (Blocked(pod, budget, reason, permanent) for pod in blocked)
 
 
 def _is_exempt(budget: Budget, pod: Pod) -> bool:
@@ -49,7 +49,7 @@ def _is_exempt(budget: Budget, pod: Pod) -> bool:
     return not pod.ready and (budget.spec.unhealthy_policy == "AlwaysAllow" or status.healthy >= status.desired > 0)
 
 
-def _never(budget: Budget, lost: int) -> str:
+def _why_never_allowed(budget: Budget, lost: int) -> str:
     """Return why the budget blocks the evictions even if all its pods are healthy; empty if it does not.
 
     ``lost`` is the number of the budget's Ready pods that are evicted and get no replacement.

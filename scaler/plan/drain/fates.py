@@ -57,7 +57,7 @@ def classify_pods(pods: Sequence[Pod], local: Collection[str], jobs: Sequence[Ba
     """Return the fate and the lost data of each pod; ``local`` are the claims whose data is on the leaving nodes."""
     evicted = Counter(pod.owner.uid for pod in pods if pod.owner and not (pod.finished or pod.metadata.deleted))
     by_uid = {job.metadata.uid: job for job in jobs}
-    found = (_leaving(pod, local, _why_once(pod, by_uid, evicted)) for pod in pods)
+    found = (_classify_pod(pod, local, _why_not_restarted(pod, by_uid, evicted)) for pod in pods)
     return tuple(sorted(found, key=lambda each: (each.node, each.key)))
 
 
@@ -66,7 +66,7 @@ def empty_dir_losses(pod: Pod) -> dict[str, str]:
     return {volume.name: f"emptyDir {volume.name}" for volume in pod.spec.volumes if volume.empty_dir is not None}
 
 
-def _leaving(pod: Pod, local: Collection[str], once: str) -> Leaving:
+def _classify_pod(pod: Pod, local: Collection[str], once: str) -> Leaving:
     loses = list(empty_dir_losses(pod).values())
     loses += [f"local volume of claim {claim.partition('/')[2]}" for claim in pod.claims if claim in local]
     owner, fate = pod.owner, _fate(pod, once=bool(once))
@@ -98,7 +98,7 @@ def _fate(pod: Pod, *, once: bool) -> Fate:
     return {"DaemonSet": Fate.daemon, "StatefulSet": Fate.ordered}.get(owner.kind, Fate.moves)
 
 
-def _why_once(pod: Pod, jobs: Mapping[str, BatchJob], evicted: Mapping[str, int]) -> str:
+def _why_not_restarted(pod: Pod, jobs: Mapping[str, BatchJob], evicted: Mapping[str, int]) -> str:
     """Return why the pod's controller does not run it again after an eviction; empty if it does."""
     if pod.owner is None or pod.metadata.deleted:
         return ""

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.plan.pods import Leaving
 
 # The maximum number of pods that a message lists for one node and cause.
-_NAMED = 20
+_MAX_LISTED = 20
 
 
 class Cause(Enum):
@@ -50,7 +50,7 @@ class Obstacle(NamedTuple):
         return _line(self.cause, [self.subject])
 
 
-def of_pods(pods: Iterable[Leaving], drain: Drain) -> Iterator[Obstacle]:
+def loss_obstacles(pods: Iterable[Leaving], drain: Drain) -> Iterator[Obstacle]:
     """Yield an obstacle for each loss of a pod or its data that the options in ``drain`` do not allow."""
     for pod in pods:
         if pod.fate is Fate.bare and not drain.force:
@@ -89,5 +89,5 @@ def refuse(obstacles: Sequence[Obstacle]) -> None:
 
 
 def _line(cause: Cause, subjects: Sequence[str]) -> str:
-    more = f" and {len(subjects) - _NAMED} more" if len(subjects) > _NAMED else ""
-    return f"{cause.heading}: {', '.join(subjects[:_NAMED])}{more}"
+    more = f" and {len(subjects) - _MAX_LISTED} more" if len(subjects) > _MAX_LISTED else ""
+    return f"{cause.heading}: {', '.join(subjects[:_MAX_LISTED])}{more}"

@@ -46,7 +46,7 @@ class _UndecidedError(Exception):
 def pack(groups: Sequence[PodGroup], free: Mapping[str, Room]) -> Packing:
     """Find a node for each pod of ``groups``; if that fails, return the partial result of first-fit packing."""
     total = sum(len(group.pods) for group in groups)
-    order = sorted(groups, key=lambda group: (len(group.nodes), _places(group, free)))
+    order = sorted(groups, key=lambda group: (len(group.nodes), _capacity(group, free)))
     placed = _first_fit(order, free)
     if len(placed) == total:
         return Packing(placed)
@@ -74,16 +74,16 @@ def is_certain(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, R
     for name, value in group.requests.items():
         largest = list(accumulate(sorted((each[name] for each in others), reverse=True), initial=0))
         costs = {node: free[node][name] - value + 1 for node in own}
-        by_requests += _affordable(costs.values(), largest[-1])
+        by_requests += _count_affordable(costs.values(), largest[-1])
         fewest = {node: min(fewest[node], bisect_left(largest, costs[node])) for node in own}
-    return min(by_requests, _affordable(fewest.values(), len(others))) < len(own)
+    return min(by_requests, _count_affordable(fewest.values(), len(others))) < len(own)
 
 
-def _affordable(costs: Iterable[int], budget: int) -> int:
+def _count_affordable(costs: Iterable[int], budget: int) -> int:
     return bisect_right(list(accumulate(sorted(costs))), budget)
 
 
-def _places(group: PodGroup, free: Mapping[str, Room]) -> int:
+def _capacity(group: PodGroup, free: Mapping[str, Room]) -> int:
     return sum(free[node].holds(group.requests) for node in group.nodes)
 
 
@@ -109,7 +109,7 @@ def _overfull(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, Ro
             requested.add(each.requests, len(each.pods))
             larger += len(each.pods) * all(each.requests[name] >= value for name, value in group.requests.items())
     short = any(value > sum(max(0, free[node][name]) for node in own) for name, value in requested.items())
-    return short or larger > _places(group, free)
+    return short or larger > _capacity(group, free)
 
 
 class _Search:
@@ -118,32 +118,33 @@ class _Search:
     def __init__(self, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> None:
         self._pods = [(pod, group) for group in groups for pod in group.pods]
         self._rooms = {node: Room(room) for node, room in free.items()}
-        self._names = sorted({name for group in groups for name in group.requests})
-        self._users = {node: tuple(node in group.nodes for group in groups) for node in free}
+        self._resource_names = sorted({name for group in groups for name in group.requests})
+        self._accepted_groups = {node: tuple(node in group.nodes for group in groups) for node in free}
         self._steps = 0
 
-    def run(self, at: int = 0, first: int = 0) -> dict[str, str] | None:
-        """Place the pods from index ``at`` on; return the node of each pod, or None if the pods do not fit.
+    def run(self, pod_index: int = 0, first_node: int = 0) -> dict[str, str] | None:
+        """Place the pods from index ``pod_index`` on; return the node of each pod, or None if the pods do not fit.
 
-        The pod at ``at`` tries its group's nodes from index ``first`` on, so equal pods are placed in one order only.
+        The pod at ``pod_index`` tries its group's nodes from index ``first_node`` on, so equal pods are placed in one
+        order only.
         """
-        if at == len(self._pods):
+        if pod_index == len(self._pods):
             return {}
-        pod, group = self._pods[at]
+        pod, group = self._pods[pod_index]
         tried = set()
-        for number, node in enumerate(group.nodes[first:], first):
+        for number, node in enumerate(group.nodes[first_node:], first_node):
             self._steps += 1
             if self._steps > _MOST_STEPS:
                 raise _UndecidedError
             room = self._rooms[node]
             if not room.holds(group.requests):
                 continue
-            state = (self._users[node], *(room[name] for name in self._names))
+            state = (self._accepted_groups[node], *(room[name] for name in self._resource_names))
             if state in tried:
                 continue
             tried.add(state)
             room.add(group.requests, -1)
-            rest = self.run(at + 1, 0 if pod == group.pods[-1] else number)
+            rest = self.run(pod_index + 1, 0 if pod == group.pods[-1] else number)
             room.add(group.requests)
             if rest is not None:
                 return {pod: node, **rest}

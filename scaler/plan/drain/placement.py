@@ -16,21 +16,21 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
     from scaler.model.workload import Workload
 
-_NAMED = 3
+_MAX_LISTED = 3
 
 
 class PodPlacement(NamedTuple):
-    """The predicted placement of a pod: a ``node`` with room, or in ``pending`` the reason why no node fits.
+    """The predicted placement of a pod: a ``node`` with room, or the reason why no node fits.
 
     ``tight`` means that the pod is not sure to fit, since other evicted pods may take the room first.
     """
 
     node: str = ""
-    pending: str = ""
+    why_pending: str = ""
     tight: bool = False
 
 
-def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> dict[str, PodPlacement]:
+def place_pods(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> dict[str, PodPlacement]:
     """Return each pod's placement by NAMESPACE/NAME; ``workload`` must have the pods of the ``staying`` nodes."""
     alike: dict[str, list[Pod]] = {}
     for pod in pods:
@@ -58,14 +58,15 @@ def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> 
         if missing and (packed.impossible or not group.nodes):
             rooms = left if group.nodes else {}
             reasons = {
-                node.name: rule.rejection(node) or _lack(group.requests, rooms.get(node.name) or workload.free(node))
+                node.name: rule.rejection(node)
+                or _describe_shortage(group.requests, rooms.get(node.name) or workload.free(node))
                 for node in staying
             }
-            result |= dict.fromkeys(missing, PodPlacement(pending=_summary(reasons)))
+            result |= dict.fromkeys(missing, PodPlacement(why_pending=_summary(reasons)))
     return result
 
 
-def _lack(requests: Resources, room: Room) -> str:
+def _describe_shortage(requests: Resources, room: Room) -> str:
     name = next(name for name, value in requests.items() if room[name] < value)
     if name.startswith(ANTI_AFFINITY):
         return "its pod anti-affinity"
@@ -81,6 +82,6 @@ def _summary(reasons: Mapping[str, str]) -> str:
         nodes.setdefault(reason, []).append(name)
     parts = []
     for reason, names in nodes.items():
-        more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
-        parts.append(f"{', '.join(names[:_NAMED])}{more}: {reason}")
+        more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
+        parts.append(f"{', '.join(names[:_MAX_LISTED])}{more}: {reason}")
     return "; ".join(parts) or "no node stays"

@@ -25,7 +25,7 @@ class PodRules:
         self._pod = pod
         self._volumes = [workload.by_claim[claim] for claim in pod.claims if claim in workload.by_claim]
         # The topology domains, as label and value, that the pod's anti-affinity rules out because of the pods there.
-        self._taken = {
+        self._forbidden_domains = {
             (term.topology, node.metadata.labels[term.topology])
             for term in pod.spec.affinity.apart
             for node in staying
@@ -46,7 +46,10 @@ class PodRules:
             (not selected, "its node selector"),
             (spec.affinity.nodes and not spec.affinity.nodes.selects(node), "its node affinity"),
             (volume, f"the node affinity of volume {volume and volume.metadata.name}"),
-            (self._taken and not self._taken.isdisjoint(labels.items()), "its pod anti-affinity"),
+            (
+                self._forbidden_domains and not self._forbidden_domains.isdisjoint(labels.items()),
+                "its pod anti-affinity",
+            ),
         )
         return next((reason for applies, reason in reasons if applies), "")
 
@@ -65,7 +68,7 @@ def requests(workload: Workload, pod: Pod) -> Resources:
     return Resources(needs)
 
 
-def not_evaluated(pod: Pod) -> str:
+def unevaluated_constraint(pod: Pod) -> str:
     """Return the name of a scheduling constraint of ``pod`` that scaler does not evaluate fully; empty if none."""
     spec = pod.spec
     rules = (

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, PreflightError
 from scaler.plan.drain import obstacles
-from scaler.plan.drain.annotations import of_node, of_pod
+from scaler.plan.drain.annotations import node_protections, pod_protections
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.drain.obstacles import Cause, Obstacle
 from scaler.plan.node_choice.cost import Cost, costs
@@ -99,21 +99,21 @@ class _Search:
         """
         chosen: dict[str, str] = {}
         found = list(self._protected)
-        passed_over = {each.name: each.stays for each in self._candidates if each.stays} | _by_node(found)
+        passed_over = {each.name: each.stays for each in self._candidates if each.stays} | _reasons_by_node(found)
         # ``too_many`` is a number of next nodes that are known not to drain together; 0 if no such number is known.
         step, too_many, self._effort = count, 0, 0
-        while len(chosen) < count and (batch := self._next(chosen, passed_over, min(step, count - len(chosen)))):
+        while len(chosen) < count and (batch := self._next_batch(chosen, passed_over, min(step, count - len(chosen)))):
             if self._effort > _EFFORT:
                 left = (each.name for each in self._ranked if each.name not in chosen)
                 passed_over |= {name: _NOT_TRIED for name in left if name not in passed_over}
                 break
-            result = self._forecast([*chosen, *batch], counts=len(batch) == 1 and not too_many)
+            result = self._forecast([*chosen, *batch], counts_as_effort=len(batch) == 1 and not too_many)
             if not result.obstacles and not (certain and any(pod.tight for pod in result.pods)):
                 chosen |= batch
                 too_many = max(too_many - len(batch), 0)
             elif blocking := self._blocking(result.obstacles, batch):
                 found += blocking
-                passed_over |= _by_node(blocking)
+                passed_over |= _reasons_by_node(blocking)
                 too_many = 0
             elif len(batch) == 1:
                 passed_over |= dict.fromkeys(batch, _TIGHT)
@@ -125,9 +125,9 @@ class _Search:
         blocked = bool(found) or _TIGHT in passed_over.values()
         return Choice(chosen, passed_over, blocked, obstacles.options(found))
 
-    def _forecast(self, names: Iterable[str], *, counts: bool) -> Forecast:
+    def _forecast(self, names: Iterable[str], *, counts_as_effort: bool) -> Forecast:
         result = forecast(self._workload, {name for name in names if name in self._costs}, self._rules.drain)
-        self._effort += counts * (len(result.pods) + len(self._workload.nodes) // _NODES_PER_POD + 1)
+        self._effort += counts_as_effort * (len(result.pods) + len(self._workload.nodes) // _NODES_PER_POD + 1)
         return result
 
     def _blocking(self, found: Sequence[Obstacle], batch: Collection[str]) -> list[Obstacle]:
@@ -139,12 +139,12 @@ class _Search:
         # Forecast each affected node alone, to find pods that fit nowhere even if no other node leaves.
         result: list[Obstacle] = []
         for name in dict.fromkeys(each.node for each in found if each.node in batch):
-            if self._effort > _EFFORT or not (alone := self._forecast([name], counts=True).obstacles):
+            if self._effort > _EFFORT or not (alone := self._forecast([name], counts_as_effort=True).obstacles):
                 break
             result += alone
         return result
 
-    def _next(self, chosen: Mapping[str, str], passed_over: dict[str, str], count: int) -> dict[str, str]:
+    def _next_batch(self, chosen: Mapping[str, str], passed_over: dict[str, str], count: int) -> dict[str, str]:
         """Return the next ``count`` nodes to try, with the reason for each.
 
         A node whose pool is already at its minimum size is added to ``passed_over``.
@@ -198,11 +198,11 @@ class _Search:
     def _protections(self, name: str) -> list[Obstacle]:
         if name not in self._costs:
             return []
-        of_pods = (found for pod in self._workload.pods[name] for found in of_pod(pod))
-        return [*of_node(self._workload.by_name[name]), *of_pods]
+        from_pods = (found for pod in self._workload.pods[name] for found in pod_protections(pod))
+        return [*node_protections(self._workload.by_name[name]), *from_pods]
 
 
-def _by_node(found: Iterable[Obstacle]) -> dict[str, str]:
+def _reasons_by_node(found: Iterable[Obstacle]) -> dict[str, str]:
     grouped: dict[str, list[Obstacle]] = {}
     for each in found:
         grouped.setdefault(each.node, []).append(each)
@@ -226,8 +226,8 @@ def apply_choice(sizing: Sizing, choice: Choice, *, partial: bool) -> Sizing:
     steps += ["move the pods or remove the annotations that keep the others"] if choice.blocked else []
     steps += [f"to accept losses, use {choice.options}"] if choice.options else []
     limit = f"only {found} of the requested {count} workers can be removed" if found else "no worker can be removed"
-    what = f"{sizing.display_name}: {limit}"
+    summary = f"{sizing.display_name}: {limit}"
     raise (PreflightError if choice.blocked else GuardError)(
-        "\n".join([what, *result.staying]),
+        "\n".join([summary, *result.staying]),
         hint="; ".join([*(steps or [f"ask for {sizing.before}"]), "nothing was changed"]),
     )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model.resources import Resources, quantity
 from scaler.plan.drain import fates
-from scaler.plan.drain.annotations import without_accepted
+from scaler.plan.drain.annotations import without_accepted_losses
 from scaler.plan.pods import Fate
 
 if TYPE_CHECKING:
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
 class Cost(NamedTuple):
     """The cost of a drain; an earlier field weighs more than all later fields.
 
-    ``losses`` counts the pods that lose work or data, and the local volumes that are lost. ``held`` counts the pods
-    whose budget allows no eviction at the moment. ``stateful`` counts the pods of StatefulSets, which move one at a
-    time.
+    ``losses`` counts the pods that lose work or data, and the local volumes that are lost. ``blocked_by_budget`` counts
+    the pods whose budget allows no eviction at the moment. ``stateful`` counts the pods of StatefulSets, which move one
+    at a time.
     """
 
     losses: int = 0
-    held: int = 0
+    blocked_by_budget: int = 0
     pods: int = 0
     stateful: int = 0
     cpu: int = 0
@@ -39,7 +39,7 @@ class Cost(NamedTuple):
             f"{quantity('cpu', self.cpu)} CPU": self.cpu,
             f"{quantity('memory', self.memory)} memory": self.memory,
             f"{self.stateful} of StatefulSets": self.stateful,
-            f"{self.held} held by a PodDisruptionBudget": self.held,
+            f"{self.blocked_by_budget} held by a PodDisruptionBudget": self.blocked_by_budget,
             f"{self.losses} with a loss of work or data": self.losses,
         }
         text = ", ".join(words for words, value in details.items() if value)
@@ -57,29 +57,29 @@ def costs(workload: Workload, names: Iterable[str]) -> dict[str, Cost]:
     for name in names:
         pods = {pod.key: pod for pod in workload.pods[name] if not (pod.metadata.deleted or pod.placeholder)}
         evicted = [each for each in fates.classify_pods([*pods.values()], ()) if not each.stays]
-        requests, losses, held = Resources(), volumes[name], 0
+        requests, losses, blocked_by_budget = Resources(), volumes[name], 0
         for each in evicted:
             pod = pods[each.key]
             requests.add(pod.requests)
-            left = without_accepted(each, pod)
+            left = without_accepted_losses(each, pod)
             losses += bool(left.loses or not left.starts_elsewhere)
-            held += any(budget.guards(pod) for budget in exhausted.get(each.namespace, ()))
+            blocked_by_budget += any(budget.guards(pod) for budget in exhausted.get(each.namespace, ()))
         stateful = sum(each.fate is Fate.ordered for each in evicted)
-        result[name] = Cost(losses, held, len(evicted), stateful, requests["cpu"], requests["memory"])
+        result[name] = Cost(losses, blocked_by_budget, len(evicted), stateful, requests["cpu"], requests["memory"])
     return result
 
 
 def _local_volumes(workload: Workload) -> Counter[str]:
     """Count, for each node, the bound volumes that no other node can use."""
-    carriers: dict[tuple[str, str], list[Node]] = {}
+    nodes_by_label: dict[tuple[str, str], list[Node]] = {}
     for node in workload.nodes if workload.by_claim else ():
         for label in (*node.metadata.labels.items(), ("metadata.name", node.name)):
-            carriers.setdefault(label, []).append(node)
+            nodes_by_label.setdefault(label, []).append(node)
     found = Counter[str]()
     for volume in workload.by_claim.values():
         if volume.spec.nodes and not volume.zonal:
             rules = (rule for term in volume.spec.nodes.terms for rule in (*term.expressions, *term.fields))
-            having = (carriers.get((rule.key, value), ()) for rule in rules for value in rule.values)
+            having = (nodes_by_label.get((rule.key, value), ()) for rule in rules for value in rule.values)
             users = {nodes[0].name for nodes in having if len(nodes) == 1 and volume.spec.nodes.selects(nodes[0])}
             found.update(users if len(users) == 1 else ())
     return found

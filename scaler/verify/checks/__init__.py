@@ -60,10 +60,10 @@ SIDES: Mapping[Side, tuple[str, bool]] = {
 class Absent(NamedTuple):
     """The result of a check that does not apply to this cluster, with a message that names the missing feature."""
 
-    what: str
+    reason: str
 
 
-OTHER_NODE = Absent("no other Ready node to connect to")
+NO_OTHER_NODE = Absent("no other Ready node to connect to")
 NO_DNS = Absent("no DNS Service in this cluster")
 
 
@@ -158,8 +158,8 @@ class CheckContext(Protocol):
     def ready(self, part: str) -> str:
         """Wait until this node's pod for ``part`` is Ready; return an empty string, or why the pod is not Ready."""
 
-    def until(self, holds: Callable[[], bool], seconds: float) -> bool:
-        """Wait up to ``seconds`` for ``holds`` to return True; return False on a timeout."""
+    def until(self, condition: Callable[[], bool], seconds: float) -> bool:
+        """Wait up to ``seconds`` for ``condition`` to return True; return False on a timeout."""
 
     def run(self, part: str, script: str, container: str = "") -> str:
         """Run a shell script in this node's pod for ``part``; return the script's output."""
@@ -188,8 +188,8 @@ Check = ShellCheck | ApiCheck
 _GRPC = ApiCheck("probe-grpc", "probes", lambda _: Absent("gRPC probes are not tested"))
 
 
-def fetch(address: str, what: str, port: int = PORT) -> str:
-    """Return a shell line that downloads the test file from ``address``; a failure calls the server ``what``.
+def fetch(address: str, server_label: str, port: int = PORT) -> str:
+    """Return a shell line that downloads the test file from ``address``; a failure calls the server ``server_label``.
 
     The line retries, since a new Service may take seconds until it works on every node. A connection that is opened too
     early never succeeds, so the first attempt gets only one second.
@@ -199,7 +199,7 @@ def fetch(address: str, what: str, port: int = PORT) -> str:
         f"w=1; end=$(($(date +%s) + {scaled_int(TIMEOUT_SECONDS)})); "
         f'until n=$({get}); [ "$n" -ge {BODY_BYTES} ] && exit 0; [ "$(date +%s)" -ge $end ]; '
         f"do w={scaled_int(3)}; sleep 0.1; done; "
-        f"echo {shlex.quote(what)} sent $n of {BODY_BYTES} bytes 'in {limit_text(TIMEOUT_SECONDS)}'; exit 1"
+        f"echo {shlex.quote(server_label)} sent $n of {BODY_BYTES} bytes 'in {limit_text(TIMEOUT_SECONDS)}'; exit 1"
     )
 
 
@@ -232,7 +232,7 @@ def is_ready(pod: Mapping[str, Any]) -> bool:
 def each_peer(target: CheckTarget, line: Callable[[Peer], str]) -> str | Absent:
     """Return a shell line that runs ``line(peer)`` for each peer, and stops at the first failure."""
     if not target.peers:
-        return OTHER_NODE
+        return NO_OTHER_NODE
     return "; ".join(f"({line(peer)}) || exit $?" for peer in target.peers)
 
 
@@ -249,10 +249,10 @@ def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[C
     """
     everything = checks(full=True)
     known = {each.name for each in everything} | {each.group for each in everything} | {JOIN}
-    wrong = [word for word in (*only, *skip) if word not in {*known, _GRPC.name}]
-    if wrong:
+    unknown = [word for word in (*only, *skip) if word not in {*known, _GRPC.name}]
+    if unknown:
         raise InputError(
-            f"there is no check {', '.join(wrong)}",
+            f"there is no check {', '.join(unknown)}",
             hint=f"one of {', '.join(sorted(known))}; see {assets.page('reference/join-checks.md')}",
         )
 
@@ -263,12 +263,12 @@ def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[C
     return tuple(each for each in everything if (not only or named(each, only)) and not named(each, skip))
 
 
-def most_basic(selected: Iterable[Check]) -> Check | None:
+def most_basic_check(selected: Iterable[Check]) -> Check | None:
     """Return the check whose result carries the reason if no check can run on a node."""
     return max(selected, key=lambda check: (check.name == "pod-life", check.name == "exec-answers"), default=None)
 
 
-def lines(selected: Iterable[Check], side: Side, *, first: bool = False) -> tuple[ShellCheck, ...]:
+def shell_checks_for(selected: Iterable[Check], side: Side, *, first: bool = False) -> tuple[ShellCheck, ...]:
     """Return the ``selected`` shell checks that run on ``side``, in the ``first`` round or in the second."""
     return tuple(each for each in selected if isinstance(each, ShellCheck) and (each.side, each.first) == (side, first))
 
@@ -298,7 +298,7 @@ def results(selected: Iterable[ShellCheck], output: str, target: CheckTarget) ->
 
 def _result(check: ShellCheck, fields: list[str] | None, line: str | Absent) -> Result:
     if isinstance(line, Absent):
-        return Result(check=check.name, group=check.group, outcome="not there", reason=line.what)
+        return Result(check=check.name, group=check.group, outcome="not there", reason=line.reason)
     if fields is None:
         return Result(check=check.name, group=check.group, outcome="failed", reason="no result")
     status, reason, *times = [*fields, "", ""][: max(len(fields), 2)]

@@ -9,7 +9,7 @@ from scaler.model.resources import ONE, amount
 from scaler.verify.checks import MAIN_SIZE, Absent, ApiCheck, CheckContext, CheckTarget, ShellCheck
 
 
-def misplaced(path: str, pod_uid: str) -> str:
+def why_misplaced(path: str, pod_uid: str) -> str:
     """Return why a container's control group is not inside its pod's control group; empty if it is inside.
 
     ``path`` is the container's control group as /proc/PID/cgroup shows it; the last component has the container's ID.
@@ -35,7 +35,7 @@ def _cgroup_driver(context: CheckContext) -> str:
     path = output.strip().rpartition(":/")[2] if ":cri-containerd:" not in output else output.strip().partition(":/")[2]
     if not path:
         return "no process of the container is in a control group of its own"
-    why = misplaced(f"/{path}", pod["metadata"]["uid"])
+    why = why_misplaced(f"/{path}", pod["metadata"]["uid"])
     return f"{why}: /{path}" if why else ""
 
 

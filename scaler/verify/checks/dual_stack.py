@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from scaler.verify.checks import (
-    OTHER_NODE,
+    NO_OTHER_NODE,
     Absent,
     ApiCheck,
     CheckContext,
@@ -34,11 +34,11 @@ def _fetch_from(node: Peer) -> str:
     return fetch(node.second_ip, f"the pod on {node.name} at {node.second_ip}")
 
 
-def _missing(target: CheckTarget) -> Absent | None:
+def _why_untestable(target: CheckTarget) -> Absent | None:
     """Return why connections between nodes cannot be tested in the second IP family; None if they can."""
     if not all(each.second_ip for each in (target.own, *target.peers)):
         return _ONE_FAMILY
-    return None if target.peers else OTHER_NODE
+    return None if target.peers else NO_OTHER_NODE
 
 
 def _service(target: CheckTarget) -> str | Absent:
@@ -51,11 +51,11 @@ def _service(target: CheckTarget) -> str | Absent:
 ADDRESS = ApiCheck("dual-stack-address", "dual-stack", _address, full=False)
 # A pod on an old node reaches the second address of the pod on this node.
 REACHED = ShellCheck(
-    "dual-stack-reached", "peer", lambda t: _missing(t) or _fetch_from(t.own), "dual-stack", full=False
+    "dual-stack-reached", "peer", lambda t: _why_untestable(t) or _fetch_from(t.own), "dual-stack", full=False
 )
 # The pod on this node reaches the second address of a pod on an old node.
 REACHES = ShellCheck(
-    "dual-stack-reaches", "node", lambda t: _missing(t) or each_peer(t, _fetch_from), "dual-stack", full=False
+    "dual-stack-reaches", "node", lambda t: _why_untestable(t) or each_peer(t, _fetch_from), "dual-stack", full=False
 )
 # A Service answers at its second ClusterIP.
 SERVICE = ShellCheck("dual-stack-service", "node", _service, "dual-stack", full=False)

@@ -6,7 +6,7 @@ from scaler.facts.packets import full_sized
 from scaler.gateways.timeouts import Exact
 from scaler.verify.checks import (
     HOST_PORT,
-    OTHER_NODE,
+    NO_OTHER_NODE,
     PORT,
     Absent,
     ApiCheck,
@@ -58,7 +58,7 @@ CHECKS = (
     ShellCheck(
         "full-mtu-back",
         "peer-ping",
-        lambda t: full_sized(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else OTHER_NODE,
+        lambda t: full_sized(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else NO_OTHER_NODE,
         first=True,
     ),
     # Other nodes' hosts reach this node's pods and its host.
@@ -69,7 +69,7 @@ CHECKS = (
             f"({fetch(t.own.pod_ip, f'the pod on {t.own.name} at {t.own.pod_ip}')}) && "
             f"({fetch(t.own.host_ip, f'host {t.own.name} at {t.own.host_ip}', HOST_PORT)})"
             if t.peers
-            else OTHER_NODE
+            else NO_OTHER_NODE
         ),
         needs=("host",),
     ),
@@ -97,14 +97,16 @@ CHECKS = (
     ShellCheck(
         "pod-reaches-this-host",
         "peer",
-        lambda t: fetch(t.own.host_ip, f"host {t.own.name} at {t.own.host_ip}", HOST_PORT) if t.peers else OTHER_NODE,
+        lambda t: (
+            fetch(t.own.host_ip, f"host {t.own.name} at {t.own.host_ip}", HOST_PORT) if t.peers else NO_OTHER_NODE
+        ),
         needs=("host",),
     ),
     # A pod on an existing node reaches the pod on the new node, with full-sized packets.
     ShellCheck(
         "reached-from-old-node",
         "peer",
-        lambda t: fetch(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else OTHER_NODE,
+        lambda t: fetch(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else NO_OTHER_NODE,
         full=False,
     ),
     # The pod on the new node reaches a pod on an existing node, with full-sized packets.

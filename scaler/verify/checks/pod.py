@@ -34,7 +34,7 @@ def _volume_claim(context: CheckContext) -> str | Absent:
 
 
 def _volumes(target: CheckTarget) -> str:
-    holds = {
+    tests = {
         "the emptyDir": "echo here > /verify/scratch/it && grep -q here /verify/scratch/it",
         "the ConfigMap's volume": f"grep -qx {shlex.quote(CONFIG)} /verify/config/content",
         "the Secret's volume": f"grep -qx {shlex.quote(SECRET)} /verify/secret/content",
@@ -44,7 +44,7 @@ def _volumes(target: CheckTarget) -> str:
         "the downward API's volume": f"grep -qx {target.name('main')} /verify/projected/name",
     }
     return "; ".join(
-        f"{{ {line}; }} || {{ echo {shlex.quote(f'{what} is wrong')}; exit 1; }}" for what, line in holds.items()
+        f"{{ {line}; }} || {{ echo {shlex.quote(f'{subject} is wrong')}; exit 1; }}" for subject, line in tests.items()
     )
 
 

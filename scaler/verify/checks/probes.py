@@ -6,13 +6,13 @@ from typing import Any
 
 from scaler.verify.checks import ApiCheck, CheckContext
 from scaler.verify.manifests import service_of
-from scaler.verify.parts import KINDS, terminated_by_kubelet
+from scaler.verify.parts import PROBE_KINDS, terminated_by_kubelet
 
 _LIVENESS_SECONDS = 50.0
 
 
 def _probe_liveness(context: CheckContext) -> str:
-    wanted = {f"live-{kind}" for kind in KINDS}
+    wanted = {f"live-{kind}" for kind in PROBE_KINDS}
 
     def missing() -> set[str]:
         return wanted - terminated_by_kubelet(context.pod("probed"))
@@ -37,7 +37,7 @@ def _probe_readiness(context: CheckContext) -> str:
 
     if not context.until(listed, _READINESS_SECONDS):
         return "a Ready pod is not among its Service's endpoints"
-    for kind in KINDS:
+    for kind in PROBE_KINDS:
         context.run("ready", "touch /tmp/off", kind)
         if not context.until(lambda: not listed(), _READINESS_SECONDS):
             return f"{kind}: a pod whose probe fails stays among its Service's endpoints"
@@ -55,7 +55,7 @@ def _probe_startup(context: CheckContext) -> str:
         statuses = (context.pod("probed") or {}).get("status", {}).get("containerStatuses", ())
         return next((dict(each) for each in statuses if each["name"] == name), {})
 
-    late = [f"start-{kind}" for kind in KINDS]
+    late = [f"start-{kind}" for kind in PROBE_KINDS]
 
     def finished() -> bool:
         decided = all(status(name).get("started") or status(name).get("restartCount") for name in late)

@@ -6,8 +6,8 @@ from scaler.gateways.kube import resources
 from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.verify.checks import (
     NO_DNS,
+    NO_OTHER_NODE,
     NOT_THERE,
-    OTHER_NODE,
     TIMEOUT_SECONDS,
     Absent,
     ApiCheck,
@@ -41,31 +41,31 @@ _BALANCER_SECONDS = 60
 def _load_balancer(context: CheckContext) -> str | Absent:
     if not context.target.facts.balancer:
         return Absent("no Service of this cluster has the address of a load balancer")
-    if not context.until(lambda: bool(_address(context)), _BALANCER_SECONDS):
+    if not context.until(lambda: bool(_balancer_address(context)), _BALANCER_SECONDS):
         return "the Service of type LoadBalancer got no address in time"
-    address = _address(context)
+    address = _balancer_address(context)
     return context.run("main", f"({fetch(address, f'the load balancer at {address}')}) || true").strip()
 
 
-def _address(context: CheckContext) -> str:
+def _balancer_address(context: CheckContext) -> str:
     service = context.kube.find(resources.SERVICES, f"{context.target.prefix}balanced", namespace=context.namespace)
     points = (service or {}).get("status", {}).get("loadBalancer", {}).get("ingress")
     return str(points[0].get("ip") or points[0].get("hostname") or "") if points else ""
 
 
 # The number of requests. Without session affinity, the chance that they all reach the same of two pods is 1 in 1024.
-_TIMES = 11
+_AFFINITY_REQUESTS = 11
 
 
 def _session_affinity(target: CheckTarget) -> str | Absent:
     if not target.peers:
-        return OTHER_NODE
+        return NO_OTHER_NODE
     once = fetch_pod_name(target.affine_ip)
     return (
         f"end=$(($(date +%s) + {scaled_int(TIMEOUT_SECONDS)})); "
         f'until n=$({once}); [ "$n" ] || [ "$(date +%s)" -ge $end ]; do sleep 0.5; done; '
         f'[ "$n" ] || {{ echo "the Service at {target.affine_ip} does not answer"; exit 1; }}; '
-        f"for _ in $(seq {_TIMES - 1}); do m=$({once}); "
+        f"for _ in $(seq {_AFFINITY_REQUESTS - 1}); do m=$({once}); "
         f'[ "$m" = "$n" ] || {{ echo "one client reached $n and then ${{m:-no pod}}"; exit 1; }}; done'
     )
 
@@ -179,7 +179,7 @@ CHECKS = (
         lambda t: (
             fetch(t.own.service_ip, f"the Service of {t.own.name}'s pod at {t.own.service_ip}")
             if t.peers
-            else OTHER_NODE
+            else NO_OTHER_NODE
         ),
         group="services",
     ),

@@ -24,7 +24,7 @@ def _deployment_rolls(context: CheckContext) -> str:
 
     if not context.until(lambda: done(1), _SECONDS):
         return "a Deployment of one pod did not become available in time"
-    before = _pods(context, name)
+    before = _pod_uids(context, name)
     container = {"name": "rolled", "env": [{"name": "VERSION", "value": "2"}]}
     changes = {"spec": {"template": {"spec": {"containers": [container]}}}}
     context.kube.patch(resources.DEPLOYMENTS, name, changes, namespace=context.namespace, strategic=True)
@@ -32,12 +32,12 @@ def _deployment_rolls(context: CheckContext) -> str:
         return "a Deployment was not rolled to its new version in time"
     # A terminating old pod is enough here. The check pod-life measures deletion, when no other check keeps the node
     # busy.
-    if not context.until(lambda: not before & _pods(context, name), _SECONDS):
+    if not context.until(lambda: not before & _pod_uids(context, name), _SECONDS):
         return "the old pod of a Deployment still runs after its rollout"
     return ""
 
 
-def _pods(context: CheckContext, name: str) -> set[str]:
+def _pod_uids(context: CheckContext, name: str) -> set[str]:
     """Return the UIDs of the Deployment's pods that are not being deleted."""
     return {
         each["metadata"]["uid"]

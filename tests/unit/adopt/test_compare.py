@@ -21,7 +21,7 @@ def test_an_inventory_that_is_right_has_no_differences() -> None:
 
 
 def test_variables_hosts_and_commands_are_compared() -> None:
-    refused = Command(name="add-node", works=False, note="no tokens")
+    refused = Command(name="add-node", supported=False, note="no tokens")
     groups = {**GROUPS, "workers": {"w9": "192.0.2.99"}}
     found = differences(cluster(), [variable("etcd_version", "3.9.9")], groups, [refused])
     assert [(each.what, each.inventory, each.cluster) for each in found] == [

@@ -91,8 +91,8 @@ def test_etcd_without_tls_cannot_be_queried_and_the_reason_is_given() -> None:
     snapshot = readings.cluster(etcd="/usr/local/bin/etcd --listen-client-urls=http://127.0.0.1:2379")
     assert "etcd_client" not in found(snapshot)
     can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
-    assert not can["snapshot"].works
-    assert can["status"].works
+    assert not can["snapshot"].supported
+    assert can["status"].supported
     assert "etcd" in can["status"].why
 
 
@@ -104,20 +104,20 @@ def test_the_network_is_known_by_its_daemonset(daemonset: str, cni: str) -> None
 def test_a_cluster_without_bootstrap_tokens_refuses_new_nodes_with_the_flag() -> None:
     manager = f"{readings.MANAGER} --cluster-signing-cert-file=/ssl/ca.pem"
     api = readings.api(daemonsets=["calico-node"])
-    for flag, works in (("", False), (" --enable-bootstrap-token-auth", True)):
+    for flag, supported in (("", False), (" --enable-bootstrap-token-auth", True)):
         snapshot = readings.cluster(apiserver=readings.APISERVER + flag, manager=manager, api=api)
         can = {each.name: each for each in commands.judge(snapshot, etcd=True)}
-        assert can["add-node"].works is works
-        assert ("--enable-bootstrap-token-auth" in can["add-node"].why) is not works
-        assert can["add-master"].works
-        assert can["remove-node"].works
+        assert can["add-node"].supported is supported
+        assert ("--enable-bootstrap-token-auth" in can["add-node"].why) is not supported
+        assert can["add-master"].supported
+        assert can["remove-node"].supported
 
 
 def test_a_network_that_was_set_up_by_hand_refuses_new_nodes() -> None:
     manager = f"{readings.MANAGER} --cluster-signing-cert-file=/ssl/ca.pem"
     snapshot = readings.cluster(apiserver=f"{readings.APISERVER} --enable-bootstrap-token-auth=true", manager=manager)
     can = {each.name: each for each in commands.judge(snapshot, etcd=True)}
-    assert not can["add-node"].works
+    assert not can["add-node"].supported
     assert "no DaemonSet" in can["add-node"].why
 
 
@@ -135,4 +135,4 @@ def test_an_api_server_whose_certificate_lacks_its_address_is_read_by_name_and_g
     snapshot = readings.cluster(apiserver=apiserver, master={"certificates": {"/api.crt": [pem]}})
     can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
     assert can["add-node"].why == naming("server.kubernetes.local")
-    assert [name for name in can if can[name].works] == ["status", "lint", "verify", "kubectl", "remove-node"]
+    assert [name for name in can if can[name].supported] == ["status", "lint", "verify", "kubectl", "remove-node"]

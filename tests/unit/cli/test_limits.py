@@ -88,7 +88,7 @@ def test_other_files_have_the_same_limits(tmp_path: Path, read: Callable[[Path],
         read(tmp_path / "index.yml")
 
 
-def test_a_value_of_set_has_the_same_limits(tmp_path: Path) -> None:
+def test_set_option_enforces_yaml_limits(tmp_path: Path) -> None:
     done = invoke_cli("new", str(tmp_path / "a"), "--masters", "192.0.2.11", "--set", f"images={'[' * 200}{']' * 200}")
     assert (done.exit_code, done.stderr) == (3, naming("--set images:1", "100 levels"))
 

@@ -9,10 +9,10 @@ import pytest
 
 from scaler.verify import checks
 from scaler.verify.checks import Absent, ApiCheck, ClusterFeatures, ShellCheck
-from scaler.verify.checks.cgroup import misplaced
+from scaler.verify.checks.cgroup import why_misplaced
 from scaler.verify.manifests import LOG_LINE, PodPlace
 from scaler.verify.objects import optional_services
-from scaler.verify.parts import PARTS, TERMINATED
+from scaler.verify.parts import PARTS, SIGTERM_EXIT_CODE
 from tests.fakes.scene import TARGET, FakeCheckContext
 from tests.messages import naming
 
@@ -80,8 +80,8 @@ def test_pod_life_fails_if_the_pod_is_not_deleted() -> None:
     ],
 )
 def test_different_cgroup_drivers_are_detected_by_the_containers_cgroup(path: str, reason: str) -> None:
-    assert misplaced(path, UID).startswith(reason)
-    assert bool(misplaced(path, UID)) == bool(reason)
+    assert why_misplaced(path, UID).startswith(reason)
+    assert bool(why_misplaced(path, UID)) == bool(reason)
 
 
 @pytest.mark.parametrize(
@@ -171,7 +171,7 @@ def test_root_in_a_user_namespace_is_not_root_on_the_host() -> None:
     assert inspect("user-namespace", context) == naming("user 0")
 
 
-ENDED = {"restartCount": 1, "lastState": {"terminated": {"exitCode": TERMINATED}}}
+ENDED = {"restartCount": 1, "lastState": {"terminated": {"exitCode": SIGTERM_EXIT_CODE}}}
 CRASHED = {"restartCount": 1, "lastState": {"terminated": {"exitCode": 1}}}
 
 
@@ -370,7 +370,7 @@ def test_every_part_that_a_check_needs_exists() -> None:
 def test_every_line_is_valid_shell(side: checks.Side) -> None:
     for first in (True, False):
         target = TARGET._replace(facts=TARGET.facts._replace(balancer="x", outside=("a.b",)))
-        script = checks.script(checks.lines(checks.checks(full=True), side, first=first), target)
+        script = checks.script(checks.shell_checks_for(checks.checks(full=True), side, first=first), target)
         done = subprocess.run(["sh", "-n", "-c", script], capture_output=True, text=True, check=False)
         assert (done.returncode, done.stderr) == (0, "")
 

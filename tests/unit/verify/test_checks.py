@@ -13,7 +13,7 @@ OWN, PEER = Peer("n1", "10.244.1.2"), Peer("w1", "10.244.0.2")
 TARGET = CheckTarget(OWN, "10.96.0.99", (PEER,))
 ALONE = CheckTarget(OWN, "10.96.0.99")
 BASIC = checks.choose_checks(["join"], ["dns", "dual-stack"])
-NODE, ITS_PEER = checks.lines(BASIC, "node"), checks.lines(BASIC, "peer")
+NODE, ITS_PEER = checks.shell_checks_for(BASIC, "node"), checks.shell_checks_for(BASIC, "peer")
 
 
 def failures(of: tuple[ShellCheck, ...], printed: str, target: CheckTarget = TARGET) -> list[str]:
@@ -32,7 +32,7 @@ def test_checks_on_the_peer_do_not_apply_without_one() -> None:
     assert checks.script(ITS_PEER, ALONE) == "true"
     assert "reaches-old-node" not in checks.script(NODE, ALONE)
     results = checks.results(ITS_PEER, "", ALONE)
-    assert [(r.outcome, r.reason) for r in results] == [("not there", checks.OTHER_NODE.what)]
+    assert [(r.outcome, r.reason) for r in results] == [("not there", checks.NO_OTHER_NODE.reason)]
 
 
 def test_status_0_passes() -> None:
@@ -147,7 +147,7 @@ def test_session_affinity_fails_if_one_client_reaches_two_pods() -> None:
     [("Name:\tkubernetes\nAddress: 10.96.0.1", 0), ("Name: kubernetes\nAddress 1: 10.96.0.1", 0), ("** SERVFAIL", 1)],
 )
 def test_dns_answers_only_if_the_name_is_resolved(answer: str, status: int) -> None:
-    (check,) = checks.lines(checks.choose_checks(["dns-answers"]), "node")
+    (check,) = checks.shell_checks_for(checks.choose_checks(["dns-answers"]), "node")
     line = str(check.line(TARGET._replace(facts=ClusterFeatures(dns="kube-dns")))).replace("+ 10)", "+ 0)")
     nslookup = f"nslookup() {{ echo 'Server: 169.254.20.10\nAddress: 169.254.20.10:53\n\n{answer}'; }}\n"
     done = subprocess.run(["sh", "-c", nslookup + line], capture_output=True, text=True, check=False)

@@ -6,7 +6,7 @@ from scaler.gateways.timeouts import Exact, set_factor
 from scaler.model.verify_pods import VerifyPods
 from scaler.verify.checks import ApiCheck, ClusterFeatures
 from scaler.verify.namespace import ScratchNamespace
-from scaler.verify.parts import TERMINATED, terminated_by_kubelet
+from scaler.verify.parts import SIGTERM_EXIT_CODE, terminated_by_kubelet
 from scaler.verify.verification import Verification
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
@@ -33,7 +33,7 @@ def test_waits_are_scaled_up_to_the_users_own_timeout(*, starts: bool, seconds: 
 
 def test_a_restart_counts_after_the_previous_container_is_garbage_collected() -> None:
     containers = {
-        "terminated": (1, {"terminated": {"exitCode": TERMINATED, "reason": "Error"}}),
+        "terminated": (1, {"terminated": {"exitCode": SIGTERM_EXIT_CODE, "reason": "Error"}}),
         "collected": (1, {}),
         "unknown": (1, {"terminated": {"exitCode": 137, "reason": "ContainerStatusUnknown"}}),
         "crashed": (1, {"terminated": {"exitCode": 137, "reason": "OOMKilled"}}),

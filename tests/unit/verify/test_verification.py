@@ -101,8 +101,8 @@ def test_without_other_nodes_the_verified_nodes_are_each_others_peers() -> None:
 def test_checks_that_need_a_peer_do_not_apply_to_a_single_node() -> None:
     result = Rig("n1").verify(["n1"], [])["n1"]
     outcomes = {each.check: (each.outcome, each.reason) for each in result.checks}
-    assert outcomes["reaches-old-node"] == ("not there", verify_checks.OTHER_NODE.what)
-    assert outcomes["reached-from-old-node"] == ("not there", verify_checks.OTHER_NODE.what)
+    assert outcomes["reaches-old-node"] == ("not there", verify_checks.NO_OTHER_NODE.reason)
+    assert outcomes["reached-from-old-node"] == ("not there", verify_checks.NO_OTHER_NODE.reason)
     assert outcomes["service-answers"] == ("passed", "")
 
 
@@ -183,7 +183,7 @@ def test_the_objects_of_a_batch_are_deleted_and_numbers_are_not_reused() -> None
     )
     verification.begin("")
     verification.verify(["n1"], ["m1"], lambda _: None)
-    verification.end(["n1"])
+    verification.delete_batch(["n1"])
     assert not [name for name in (*rig.kube.of("Pod"), *rig.kube.of("Service")) if name.endswith("-0")]
     (result,) = verification.verify(["n2"], ["m1"], lambda _: None)
     assert (result.failed, "main-2" in rig.pods(), "on-1" in rig.kube.of("Service")) == ((), True, True)

@@ -11,7 +11,7 @@ from scaler.app.control_plane import remove as remove_master
 from scaler.errors import GuardError
 from scaler.facts.components.model import Component, Location, Setting
 from scaler.lint import service
-from scaler.plan.departure import own_servers
+from scaler.plan.departure import masters_by_alias
 from scaler.plan.health import problems
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
@@ -107,7 +107,7 @@ def test_status_warns_of_nodes_that_depend_on_one_master(tmp_path: Path) -> None
 def test_a_cluster_whose_endpoint_is_its_master_has_no_finding(tmp_path: Path) -> None:
     plane = FakeControlPlane(tmp_path, masters=1, balancers=0, api_endpoint="10.0.0.1:6443")
     plane.machines["w1"].kubeconfigs = {"kubelet": (KUBELET, "https://10.0.0.1:6443")}
-    assert own_servers(plane.session().cluster) == {"m1": "m1"}
+    assert masters_by_alias(plane.session().cluster) == {"m1": "m1"}
     assert use_case.collect(plane.session()).api_clients == ()
 
 
@@ -117,7 +117,7 @@ def test_lint_names_the_line(tmp_path: Path, server: str, found: int) -> None:
     place = Location(file=KUBELET, line=6)
     api = Setting(name="server", value=server, source="field", place=place)
     kubelet = Component(name="kubelet", version="1.30.0", place=Location(file="/u"), api=api)
-    findings = service.judge("w1", kubelet, target="", kubernetes="1.30.0", masters=own_servers(cluster, "w1"))
+    findings = service.judge("w1", kubelet, target="", kubernetes="1.30.0", masters=masters_by_alias(cluster, "w1"))
     mine = [finding for finding in findings if finding.check == "endpoint"]
     assert [(each.file, each.line, each.error) for each in mine] == [(KUBELET, 6, False)] * found
 
