@@ -182,9 +182,7 @@ class Certs(BaseAction):
     @model_validator(mode="after")
     def _renews_before_it_warns(self) -> Certs:
         if self.renew and self.renew_days < self.warn_days:
-            raise ValueError(
-                f"renew_days {self.renew_days} is less than warn_days {self.warn_days}: it would fail first"
-            )
+            raise ValueError(f"renew_days must be at least warn_days ({self.warn_days}), but is {self.renew_days}")
         return self
 
 

@@ -46,7 +46,7 @@ class VerifyToleration(Value):
     @model_validator(mode="after")
     def _the_operator_matches(self) -> VerifyToleration:
         if self.operator == "Exists" and self.value:
-            raise ValueError("operator Exists has no value")
+            raise ValueError("value must be empty when operator is Exists")
         if self.operator == "Equal" and not self.key:
             raise ValueError("needs a key, or operator: Exists")
         return self

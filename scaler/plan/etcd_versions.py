@@ -22,8 +22,8 @@ def refusal(version: str) -> str:
     """Return why members cannot be added safely with ``version``; empty where they can."""
     if parse(version) < FIRST_WITH_LEARNERS:
         return (
-            f"etcd {version} has no learners (3.4 has): a new voting member counts before it starts, "
-            "and the step from one member to two stops every write until it does"
+            f"etcd {version} has no learners (added in 3.4): a new member counts towards quorum before it starts, "
+            "so adding a second member blocks all writes until that member runs"
         )
     return ""
 
@@ -35,8 +35,8 @@ def known_issues(version: str) -> tuple[str, ...]:
         return ()
     if (3, 5, 1) <= found < (3, 5, 20):
         warning = (
-            f"etcd {version} does not persist a promotion in its newer store: after an upgrade to 3.6 "
-            "voting members come back as learners; go to 3.5.26 or newer before 3.6"
+            f"etcd {version} does not persist a learner's promotion in the v3 store: after an upgrade to 3.6 "
+            "voting members come back as learners; upgrade to 3.5.26 or newer before 3.6"
         )
         return (warning,)
     if (3, 5, 20) <= found < (3, 5, 24) or (3, 6, 0) <= found < (3, 6, 4):

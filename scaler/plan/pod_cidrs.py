@@ -72,12 +72,13 @@ def choose(pod_cidr: str, node_mask: int, known: Mapping[str, str], given: Mappi
         hint = f"set node_pod_cidr of {name} to a free part of {pod_cidr}; nothing was changed"
         if unknown and not given[name]:
             raise PreflightError(
-                f"the cluster allocates no pod CIDRs, and those of {', '.join(sorted(unknown))} are unknown", hint=hint
+                f"the cluster allocates no pod CIDRs, and the CIDRs of {', '.join(sorted(unknown))} are unknown",
+                hint=hint,
             )
         try:
             parts = [ipaddress.ip_network(given[name])] if given[name] else network.subnets(new_prefix=node_mask)
             used[name] = next(p for p in parts if p.overlaps(network) and not any(map(p.overlaps, used.values())))
         except (ValueError, StopIteration):
-            what = f"node_pod_cidr {given[name]} is no" if given[name] else "there is no"
+            what = f"node_pod_cidr {given[name]} is not a" if given[name] else "there is no"
             raise PreflightError(f"{name}: {what} free part of the pod network", hint=hint) from None
     return {name: str(used[name]) for name in given}

@@ -94,7 +94,7 @@ def as_lines(pods: Sequence[Leaving]) -> list[str]:
 
 
 def _with_details(pod: Leaving) -> str:
-    own = [f"loses {each}" for each in pod.loses] + [f"what it wrote to {path} stays behind" for path in pod.on_host]
+    own = [f"loses {each}" for each in pod.loses] + [f"its data in {path} stays behind" for path in pod.on_host]
     place = f"{'little room' if pod.tight else 'room'} on {pod.room_on}" if pod.room_on else ""
     again = "runs from its beginning" if pod.starts_elsewhere and pod.owner.startswith("Job/") else ""
     own = [*filter(None, (place, again, pod.reason)), *own]

@@ -249,9 +249,9 @@ class ScratchNamespace:
         unavailable = self._unavailable_apis()
         if unavailable and wait(self._finalize):
             return (
-                f"namespace {self.namespace} stays Terminating, as any deleted one, while APIService {unavailable} is "
-                f"not available: repair what serves it, or delete it if that was removed "
-                f"(scaler kubectl -- delete apiservice {unavailable})"
+                f"namespace {self.namespace} stays Terminating, like any deleted namespace, while APIService "
+                f"{unavailable} is not available: repair its server, or delete the APIService if its server was "
+                f"removed (scaler kubectl -- delete apiservice {unavailable})"
             )
         finalizers = wait(self._finalizers)
         return f"namespace {self.namespace} stays Terminating: it has the finalizer {finalizers}" if finalizers else ""
@@ -305,10 +305,10 @@ def _advice(what: str, why: str, error: KubeError | None) -> str:
 
 
 def _settings_for(what: str, why: str) -> str:
-    elsewhere = "verify_pods.namespace to a namespace that admits them"
+    elsewhere = "verify_pods.namespace to a namespace that admits the test pods"
     if what == _NAMESPACE:
         return (
-            "in the inventory, set verify_pods.namespace to an existing namespace, or what the cluster requires in "
+            "in the inventory, set verify_pods.namespace to an existing namespace, or set the required metadata in "
             "verify_pods.namespace_labels or verify_pods.namespace_annotations"
         )
     found = [names for words, names in _SETTINGS_BY_PATTERN.items() if re.search(words, why, re.IGNORECASE)]

@@ -21,16 +21,16 @@ _MAX_LISTED = 20
 class Cause(Enum):
     """Why a drain is refused: a heading for the message, and the option, if any, that overrides the refusal."""
 
-    bare = ("no controller starts these again", "--force")
-    once = ("these run once, and their work is lost", "--force")
-    daemon = ("these are a DaemonSet's and end with the node", "--ignore-daemonsets")
-    data = ("these lose data that is on the node", "--delete-emptydir-data")
-    room = ("these fit on no node that stays", "--allow-pending")
-    down = ("these fit on no other node, and are down during the reboot", "--allow-pending")
-    no_return = ("these fit on no other node, and do not come back after the reboot", "")
-    still_down = ("these are still down after an earlier drain", "")
-    budget = ("these can never be evicted", "")
-    protected = ("an annotation protects these", "")
+    bare = ("no controller starts these pods again", "--force")
+    once = ("these pods run once, and their work is lost", "--force")
+    daemon = ("these pods belong to a DaemonSet and stop with the node", "--ignore-daemonsets")
+    data = ("these pods or volumes lose data that is on the node", "--delete-emptydir-data")
+    room = ("these pods fit on no node that stays", "--allow-pending")
+    down = ("these pods fit on no other node, and are down during the reboot", "--allow-pending")
+    no_return = ("these pods fit on no other node, and do not come back after the reboot", "")
+    still_down = ("these workloads are still down after an earlier drain", "")
+    budget = ("these pods can never be evicted", "")
+    protected = ("protected by an annotation", "")
 
     def __init__(self, heading: str, option: str) -> None:
         self.heading, self.option = heading, option

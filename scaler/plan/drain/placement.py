@@ -69,7 +69,7 @@ def place_pods(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node])
 def _describe_shortage(requests: Resources, room: Room) -> str:
     name = next(name for name, value in requests.items() if room[name] < value)
     if name.startswith(ANTI_AFFINITY):
-        return "its pod anti-affinity"
+        return "ruled out by pod anti-affinity"
     if name.startswith(HOST_PORT):
         return f"{name} is in use"
     return "too many pods" if name == "pods" else f"less than {quantity(name, requests[name])} {name} is left"

@@ -43,12 +43,12 @@ class PodRules:
             (not node.ready, "not Ready"),
             (node.spec.unschedulable and not tolerates_cordon(self._pod), "cordoned"),
             (taint, f"taint {taint and taint.key}"),
-            (not selected, "its node selector"),
-            (spec.affinity.nodes and not spec.affinity.nodes.selects(node), "its node affinity"),
-            (volume, f"the node affinity of volume {volume and volume.metadata.name}"),
+            (not selected, "ruled out by the node selector"),
+            (spec.affinity.nodes and not spec.affinity.nodes.selects(node), "ruled out by node affinity"),
+            (volume, f"ruled out by the node affinity of volume {volume and volume.metadata.name}"),
             (
                 self._forbidden_domains and not self._forbidden_domains.isdisjoint(labels.items()),
-                "its pod anti-affinity",
+                "ruled out by pod anti-affinity",
             ),
         )
         return next((reason for applies, reason in reasons if applies), "")

@@ -223,7 +223,7 @@ def apply_choice(sizing: Sizing, choice: Choice, *, partial: bool) -> Sizing:
     if found == count or (found and partial):
         return result
     steps = [f"ask for {sizing.before - found}, or use --partial-shrink"] if found else []
-    steps += ["move the pods or remove the annotations that keep the others"] if choice.blocked else []
+    steps += ["move the pods or remove the annotations that block the other nodes"] if choice.blocked else []
     steps += [f"to accept losses, use {choice.options}"] if choice.options else []
     limit = f"only {found} of the requested {count} workers can be removed" if found else "no worker can be removed"
     summary = f"{sizing.display_name}: {limit}"

@@ -77,7 +77,7 @@ _CPU_STAT = (
 
 def _cpu_throttled(context: CheckContext) -> str:
     if not context.until(lambda: "running" in _state(context, "burner"), _SECONDS):
-        return "the container that uses the processor does not run"
+        return "the container for the CPU load test does not run"
     outputs = []
 
     def throttled() -> bool:
@@ -102,7 +102,7 @@ def _oom_kill(context: CheckContext) -> str:
     if ended.get("reason") != "OOMKilled" and ended["exitCode"] != _SIGKILLED:
         return f"a container took more memory than its limit and ended with {ended.get('reason')} {ended['exitCode']}"
     if "running" not in _state(context, "burner"):
-        return "another container of the pod ended with it"
+        return "the OOM kill of one container also ended another container of the pod"
     return ""
 
 

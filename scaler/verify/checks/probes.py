@@ -69,7 +69,7 @@ def _probe_startup(context: CheckContext) -> str:
     if waiting:
         return f"a startup probe that should pass did not succeed in time: {', '.join(waiting)}"
     if "start-never" not in terminated_by_kubelet(context.pod("probed")):
-        return "a container whose startup probe never succeeds was not killed for it"
+        return "a container whose startup probe never succeeds was not killed"
     return ""
 
 

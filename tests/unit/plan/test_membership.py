@@ -49,7 +49,7 @@ def test_members_are_added_only_with_learners(version: str, fit: bool) -> None: 
 @pytest.mark.parametrize("version", ["3.5.1", "3.5.9", "3.5.19"])
 def test_a_version_that_loses_promotions_is_reported_with_the_upgrade_path(version: str) -> None:
     (trap,) = known_issues(version)
-    assert "voting members come back as learners; go to 3.5.26 or newer before 3.6" in trap
+    assert "voting members come back as learners; upgrade to 3.5.26 or newer before 3.6" in trap
 
 
 @pytest.mark.parametrize("version", ["3.5.20", "3.5.23", "3.6.0", "3.6.3"])

@@ -62,7 +62,7 @@ def test_a_pod_that_no_other_node_accepts_is_refused_unless_it_may_stay_pending(
         ({"pods": "1"}, {}, "too many pods"),
         ({"example.test/gpu": "1"}, {"wants": {"example.test/gpu": "1"}}, "less than 1 example.test/gpu is left"),
         ({}, {"containers": [{"ports": [{"hostPort": 80}]}]}, "host port 80/TCP is in use"),
-        ({}, {"affinity": APART}, "its pod anti-affinity"),
+        ({}, {"affinity": APART}, "ruled out by pod anti-affinity"),
     ],
 )
 @pytest.mark.parametrize("other", ["n1", "n2", "n3"])
