@@ -111,12 +111,11 @@ class Alarms(ApiObject):
 
 
 class SnapshotStatus(ApiObject):
-    """The digest, revision and size of a snapshot file."""
+    """The digest, revision and number of keys of a snapshot file."""
 
     hash: int
     revision: int
     total_key: int | None = Field(default=None, alias="totalKey")
-    total_size: int = Field(default=0, alias="totalSize")
 
 
 class EtcdState(ApiObject):

@@ -72,4 +72,5 @@ ENDPOINT_SLICES = Resource("discovery.k8s.io", "endpointslices")
 SERVICE_CIDRS = Resource("networking.k8s.io", "servicecidrs")
 
 # The resources that need no discovery.
+# Includes the resources above that no code names, such as REPLICA_SETS: the client finds them by kind.
 STABLE = tuple(each for each in tuple(globals().values()) if isinstance(each, Resource) and each.version)
