@@ -29,7 +29,7 @@ def _deployment_rolls(context: CheckContext) -> str:
     changes = {"spec": {"template": {"spec": {"containers": [container]}}}}
     context.kube.patch(resources.DEPLOYMENTS, name, changes, namespace=context.namespace, strategic=True)
     if not context.until(lambda: done(2), _SECONDS):
-        return "the rolling update of a Deployment did not finish in time"
+        return "the rolling update of a Deployment to its new version did not finish in time"
     # A terminating old pod is enough here. The check pod-life measures deletion, when no other check keeps the node
     # busy.
     if not context.until(lambda: not before & _pod_uids(context, name), _SECONDS):
