@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 PEERS = 3
 # The number of further nodes to try if none of the first PEERS nodes is usable.
 _FALLBACK_PEERS = 30
-_SECONDS = 5
+PROBE_SECONDS = 5
 _PROBLEMS = {"MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"}
 
 
@@ -71,11 +71,11 @@ def choose_peers(
     usable, faulty = list[str](), dict[str, str]()
     for batch in (ordered[:PEERS], ordered[PEERS : PEERS + _FALLBACK_PEERS]):
         if batch and not usable:
-            errors = run_each(batch, kube.within(_SECONDS).probe_kubelet)
+            errors = run_each(batch, kube.within(PROBE_SECONDS).probe_kubelet)
             # Forbidden and NotFound are no faults: not every kubeconfig may access kubelets, and not every node has a
             # kubelet.
             faulty |= {
-                name: _cause(error)
+                name: kubelet_fault(error)
                 for name, error in errors.items()
                 if error and not isinstance(error, ForbiddenError | NotFoundError)
             }
@@ -86,10 +86,11 @@ def choose_peers(
     return Peers(usable, _explain_faults(kube, faulty, old, hosts), spare)
 
 
-def _cause(error: ScalerError) -> str:
+def kubelet_fault(error: ScalerError) -> str:
+    """Return why a kubelet failed a probe of ``PROBE_SECONDS``."""
     if isinstance(error, NoAnswerError):
         # The request timed out because the API server was waiting for the kubelet.
-        return f"timed out after {limit_text(_SECONDS)}; the host may be down"
+        return f"timed out after {limit_text(PROBE_SECONDS)}; the host may be down"
     return error.detail if isinstance(error, KubeError) else error.message
 
 
