@@ -1,4 +1,4 @@
-"""Name the programs, hosts and kubeconfigs that use the API server of a leaving master, from what hosts report."""
+"""Find the programs, hosts and kubeconfigs that use the API server of a leaving master, from the hosts' reports."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
 
 
-def own_servers(cluster: Cluster, host: str = "") -> dict[str, str]:
-    """Return the name of the master for each host name and address of a master's own API server.
+def masters_by_alias(cluster: Cluster, host: str = "") -> dict[str, str]:
+    """Map each host name and address of a master to the master's name.
 
     Leave out ``host``, whose components may use its own API server, and the name or address of the cluster's endpoint.
     """
@@ -39,12 +39,12 @@ def server_name(server: str) -> str:
         return ""
 
 
-def of_one_master(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str, str]]) -> list[ApiClient]:
-    """Return the components of ``host`` that depend on one other master.
+def direct_clients(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str, str]]) -> list[ApiClient]:
+    """Return the components of ``host`` whose kubeconfig points directly at another master.
 
-    ``kubeconfigs`` has the file and the server of each component.
+    ``kubeconfigs`` has the kubeconfig's path and server URL for each component.
     """
-    masters = own_servers(cluster, host)
+    masters = masters_by_alias(cluster, host)
     return [
         ApiClient(host=host, component=component, file=file, server=server, master=masters[server_name(server)])
         for component, (file, server) in kubeconfigs.items()
@@ -53,11 +53,11 @@ def of_one_master(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str,
 
 
 _COMPONENTS = ("kubelet", "kube-proxy")
-# The programs that each driver updates.
+# The load balancer programs whose backends scaler updates, by the value of the variable loadbalancer.
 _BALANCERS = {"haproxy": ("haproxy",), "local": ("haproxy",), "nginx": ("nginx",)}
 _ANY_BALANCER = ("haproxy", "nginx")
 # Where scaler adopt finds an administrator's kubeconfig.
-_ADMINISTRATORS = re.compile(
+_ADMIN_KUBECONFIGS = re.compile(
     r"(/root|/home/[^/]+)/(\.kube/config|admin\.kubeconfig)|/etc/kubernetes/(admin\.conf|([^/]+/)?admin\.kubeconfig)"
 )
 _SHOWN = 10
@@ -65,41 +65,42 @@ _SHOWN = 10
 
 @dataclass
 class Departure:
-    """The masters that are ``leaving``, and the hosts that were read: their results in ``seen``, or their ``failures``.
+    """Finds the clients that lose the API when the ``leaving`` masters are removed.
 
-    ``other_addresses`` are those on the interfaces of each leaving master, ``endpoint_addresses`` those of
-    ``api_endpoint``. ``balancers`` are the hosts whose load balancer the plan updates.
+    ``reports`` has the clients on each host that was read, and ``failures`` the error of each host that could not be
+    read. ``other_addresses`` are the addresses on each leaving master's interfaces, and ``endpoint_addresses`` the
+    addresses of ``api_endpoint``. ``balancers`` are the hosts whose load balancer the plan updates.
     """
 
     cluster: Cluster
     leaving: tuple[Host, ...]
-    seen: dict[str, HostClients]
+    reports: dict[str, HostClients]
     other_addresses: Mapping[str, Collection[str]]
     endpoint_addresses: Collection[str]
     balancers: Collection[str]
     failures: dict[str, str] = field(default_factory=dict)
 
     @cached_property
-    def _aliases(self) -> dict[str, str]:
-        """The leaving master for each of its names and addresses in the inventory."""
+    def _master_by_alias(self) -> dict[str, str]:
+        """The name of each leaving master, by its host names and addresses in the inventory."""
         named = {canonical(name): host.name for host in self.leaving for name in (*host.aliases, host.listed_as)}
         return {name: master for name, master in named.items() if name and not is_loopback(name)}
 
     @cached_property
-    def _owners(self) -> dict[str, str]:
-        """The same, with the master's other addresses, except a VIP."""
+    def _master_by_address(self) -> dict[str, str]:
+        """The name of each leaving master, by its aliases and by the addresses found on the host, except a VIP."""
         others = {
             address: name
             for name, addresses in self.other_addresses.items()
-            for address in (*addresses, *(own for own, _ in self.seen[name].incoming))
+            for address in (*addresses, *(own for own, _ in self.reports[name].incoming))
             if address not in self.endpoint_addresses and not self._is_internal(address)
         }
-        return others | self._aliases
+        return others | self._master_by_alias
 
     @property
     def addresses(self) -> list[str]:
         """The addresses of the leaving masters."""
-        return [name for name in self._owners if is_address(name)]
+        return [name for name in self._master_by_address if is_address(name)]
 
     def connected(self) -> set[str]:
         """Return the hosts of the inventory that have a connection to a leaving master."""
@@ -107,18 +108,18 @@ class Departure:
         return {name for name, host in self.cluster.hosts().items() if host.aliases & sources}
 
     def components(self) -> list[ApiClient]:
-        """Return the kubelets and kube-proxies whose server is a leaving master and nothing else."""
+        """Return the kubelets and kube-proxies whose API server URL leads only to leaving masters."""
         return [
             ApiClient(host=name, component=program.name, file=file.paths[0], server=file.servers[0], master=master)
-            for name, seen in self._staying()
-            for file in seen.kubeconfigs
-            if (master := self._only_master(seen, file.servers[0]))
+            for name, report in self._staying_reports()
+            for file in report.kubeconfigs
+            if (master := self._only_master(report, file.servers[0]))
             for program in dict.fromkeys(file.programs)
             if program.name in _COMPONENTS and not program.in_pod
         ]
 
     def warnings(self, state: ClusterState) -> list[str]:
-        """Return the connections and the kubeconfigs that will stop working, and the hosts that were not checked."""
+        """Return warnings about connections and kubeconfigs that will stop working, and about unchecked hosts."""
         names, settings = ", ".join(host.name for host in self.leaving), self.cluster.settings
         instead = f"https://{settings.api_endpoint}"
         if settings.balancer_on_each_node:
@@ -126,53 +127,54 @@ class Departure:
         sections = {
             f"these clients are connected to {names} directly and would lose the API; use {instead}": [
                 *_by_hosts(self._programs()),
-                *_by_hosts(self._outside(state)),
+                *_by_hosts(self._unknown_clients(state)),
             ],
             f"these kubeconfigs name {names} and are not changed; use {instead}": _by_hosts(self._kubeconfigs()),
             f"these hosts were not checked for clients of {names}": list(self._unchecked()),
         }
         found = ["\n  ".join([f"{title}:", *lines]) for title, lines in sections.items() if lines]
-        return [*found, *self._last_administrator()]
+        return [*found, *self._admin_kubeconfig_warnings()]
 
-    def _staying(self) -> list[tuple[str, HostClients]]:
+    def _staying_reports(self) -> list[tuple[str, HostClients]]:
         leaving = {host.name for host in self.leaving}
-        return [(name, self.seen[name]) for name in sorted(self.seen.keys() - leaving, key=natural_key)]
+        return [(name, self.reports[name]) for name in sorted(self.reports.keys() - leaving, key=natural_key)]
 
     def _is_internal(self, address: str) -> bool:
-        """Return whether ``address`` is of a pod, a Service, or only valid on its own host or link."""
+        """Return whether ``address`` is a pod, Service, loopback or link-local address."""
         settings, parsed = self.cluster.settings, ip_address(address)
         inside = any(parsed in ip_network(each) for each in (*settings.pod_networks, *settings.service_networks))
         return inside or parsed.is_loopback or parsed.is_link_local
 
     def _incoming(self) -> Iterator[tuple[str, str]]:
-        """Yield the remote address and the master of each connection to an own address of a leaving master."""
+        """Yield the client's address and the master's name for each direct connection to a leaving master."""
         for host in self.leaving:
-            connections = self.seen[host.name].incoming if host.name in self.seen else ()
-            yield from ((remote, host.name) for own, remote in connections if own in self._owners)
+            connections = self.reports[host.name].incoming if host.name in self.reports else ()
+            yield from ((remote, host.name) for own, remote in connections if own in self._master_by_address)
 
     def _programs(self) -> Iterator[tuple[str, str]]:
-        for name, seen in self._staying():
-            for each in seen.outgoing:
-                if not self._follows(name, each.program):
-                    yield name, f"{each.program}, to {self._owners[each.server]}"
+        for name, report in self._staying_reports():
+            for each in report.outgoing:
+                if not self._fails_over(name, each.program):
+                    yield name, f"{each.program}, to {self._master_by_address[each.server]}"
 
-    def _follows(self, host: str, program: ClientProgram) -> bool:
-        """Return whether a connected program gets to the other masters by itself."""
+    def _fails_over(self, host: str, program: ClientProgram) -> bool:
+        """Return whether a connected program switches to the remaining masters without the operator's help."""
         settings = self.cluster.settings
         if program.in_pod:
-            # What replaces kube-proxy resolves a Service in the pod's own socket.
+            # A kube-proxy replacement translates Service addresses in the pod's socket, so a connection to the
+            # kubernetes Service looks like a direct connection.
             return settings.kube_proxy_mode == "none"
         return host in self.balancers and program.name in _BALANCERS.get(settings.loadbalancer, _ANY_BALANCER)
 
-    def _outside(self, state: ClusterState) -> Iterator[tuple[str, str]]:
-        """Yield the connected addresses that belong to no host that was read, and to no pod."""
-        known = {address for seen in self.seen.values() for address in seen.addresses}
-        known |= {*self._owners, *self.endpoint_addresses}
+    def _unknown_clients(self, state: ClusterState) -> Iterator[tuple[str, str]]:
+        """Yield a name and a description for each connected client that is neither a pod nor a host that was read."""
+        known = {address for report in self.reports.values() for address in report.addresses}
+        known |= {*self._master_by_address, *self.endpoint_addresses}
         names = {node.internal_ip: node.name for node in state.nodes}
         hosts = {address: name for name, host in self.cluster.hosts().items() for address in host.aliases}
         # scaler's own connections have ended by now: each request opens a new one.
         for address, master in self._incoming():
-            if address in known or self._is_internal(address) or hosts.get(address) in self.seen:
+            if address in known or self._is_internal(address) or hosts.get(address) in self.reports:
                 continue
             if address in hosts:
                 yield hosts[address], f"an unknown program, to {master}"
@@ -182,46 +184,55 @@ class Departure:
 
     def _kubeconfigs(self) -> Iterator[tuple[str, str]]:
         refused = {(each.host, each.file) for each in self.components()}
-        for name, seen in self._staying():
-            for file in seen.kubeconfigs:
+        for name, report in self._staying_reports():
+            for file in report.kubeconfigs:
                 programs = ", ".join(sorted(set(map(str, file.programs))))
                 used = f", used by {programs}" if programs else ""
                 for server in file.servers if (name, file.paths[0]) not in refused else ():
-                    if self._names_a_master(seen, server):
+                    if self._names_a_master(report, server):
                         yield from ((name, f"{path} has server: {server}{used}") for path in file.paths)
 
-    def _names_a_master(self, seen: HostClients, server: str) -> bool:
+    def _names_a_master(self, report: HostClients, server: str) -> bool:
         name = server_name(server)
-        if canonical(name) == self.cluster.settings.api_host and canonical(name) not in self._aliases:
+        if canonical(name) == self.cluster.settings.api_host and canonical(name) not in self._master_by_alias:
             return False
-        return any(each in self._owners for each in (canonical(name), *seen.resolved.get(name, ())))
+        return any(each in self._master_by_address for each in (canonical(name), *report.resolved.get(name, ())))
 
-    def _only_master(self, seen: HostClients, server: str) -> str:
-        """Return the leaving master if ``server`` leads to no other host; another address of it could be a VIP."""
+    def _only_master(self, report: HostClients, server: str) -> str:
+        """Return a leaving master's name if the URL ``server`` leads only to leaving masters, else an empty string.
+
+        Only names and addresses from the inventory count: any other address on the master could be a VIP.
+        """
         name = server_name(server)
-        masters = [self._aliases.get(address, "") for address in seen.resolved.get(name, ())]
-        return self._aliases.get(canonical(name)) or (masters[0] if masters and all(masters) else "")
+        masters = [self._master_by_alias.get(address, "") for address in report.resolved.get(name, ())]
+        return self._master_by_alias.get(canonical(name)) or (masters[0] if masters and all(masters) else "")
 
     def _unchecked(self) -> Iterator[str]:
-        late = ((name, "the search for kubeconfigs timed out") for name, seen in self._staying() if not seen.complete)
+        late = (
+            (name, "the search for kubeconfigs timed out")
+            for name, report in self._staying_reports()
+            if not report.complete
+        )
         yield from _by_hosts([*self.failures.items(), *late])
-        read = {*self.seen, *self.failures}
+        read = {*self.reports, *self.failures}
         if skipped := [host.name for host in self.cluster.working() if host.name not in read]:
             more = f" and {len(skipped) - _SHOWN} more" if len(skipped) > _SHOWN else ""
             yield f"{', '.join(skipped[:_SHOWN])}{more}: not connected now, and beyond the limit of the search"
 
-    def _last_administrator(self) -> list[str]:
-        """Return a warning if no master that stays has an administrator's kubeconfig, which a leaving one had."""
+    def _admin_kubeconfig_warnings(self) -> list[str]:
+        """Return a warning if a leaving master has an administrator's kubeconfig, and no remaining master has any."""
         settings, leaving = self.cluster.settings, [host.name for host in self.leaving]
         staying = {host.name for host in self.cluster.masters} - {*leaving}
-        having = {
+        with_kubeconfig = {
             name
-            for name, seen in self.seen.items()
-            if any(_ADMINISTRATORS.fullmatch(path) for file in seen.kubeconfigs for path in file.paths)
+            for name, report in self.reports.items()
+            if any(_ADMIN_KUBECONFIGS.fullmatch(path) for file in report.kubeconfigs for path in file.paths)
         }
-        # A lost master cannot be read; one of an adopted cluster is likely to have had one.
-        had = having.intersection(leaving) or (settings.masters_from_reference and leaving[0] not in self.seen)
-        if not had or staying & {*having, *self.failures}:
+        # A lost master cannot be read. In an adopted cluster, assume that it had an administrator's kubeconfig.
+        loses_kubeconfig = with_kubeconfig.intersection(leaving) or (
+            settings.masters_from_reference and leaving[0] not in self.reports
+        )
+        if not loses_kubeconfig or staying & {*with_kubeconfig, *self.failures}:
             return []
         keep = f"keep a copy of {settings.admin_kubeconfig}; to adopt the cluster again, give it with --kubeconfig"
         return [f"no master that stays has an administrator's kubeconfig: {keep}"]

@@ -44,19 +44,26 @@ def must_hold(pod_cidr: str, node_mask: int, used: Iterable[str], wanted: int) -
 def choose_pairs(
     node_masks: Mapping[str, int], known: Mapping[str, Sequence[str]], given: Mapping[str, Sequence[str]]
 ) -> dict[str, str]:
-    """Return what ``choose`` returns for each pod network in ``node_masks``; a node's pair has a comma."""
+    """Choose each new node's pod CIDR in every pod network; a dual-stack node's two CIDRs are joined by a comma.
 
-    def of(network: str, cidrs: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    ``node_masks`` has the prefix length of a node's CIDR for each pod network. See ``choose`` for the other arguments.
+    """
+
+    def in_family_of(network: str, cidrs: Mapping[str, Sequence[str]]) -> dict[str, str]:
         return {name: by_family([network], each)[network] for name, each in cidrs.items()}
 
-    chosen = [choose(network, mask, of(network, known), of(network, given)) for network, mask in node_masks.items()]
+    chosen = [
+        choose(network, mask, in_family_of(network, known), in_family_of(network, given))
+        for network, mask in node_masks.items()
+    ]
     return {name: ",".join(each[name] for each in chosen) for name in given}
 
 
 def choose(pod_cidr: str, node_mask: int, known: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
-    """Return a pod CIDR for each new node in ``given``: the one of its Node, the operator's, or the first free one.
+    """Return a pod CIDR for each new node: its Node's CIDR, else its node_pod_cidr, else the first free CIDR.
 
-    ``known`` has those of the existing Nodes. In both, an empty one is not known.
+    ``known`` has the CIDR of each existing Node, and ``given`` the node_pod_cidr of each new node. An empty string
+    stands for a CIDR that is unknown or not set.
     """
     network = ipaddress.ip_network(pod_cidr)
     used = {name: ipaddress.ip_network(cidr) for name, cidr in known.items() if cidr}
@@ -65,12 +72,13 @@ def choose(pod_cidr: str, node_mask: int, known: Mapping[str, str], given: Mappi
         hint = f"set node_pod_cidr of {name} to a free part of {pod_cidr}; nothing was changed"
         if unknown and not given[name]:
             raise PreflightError(
-                f"the cluster allocates no pod CIDRs, and those of {', '.join(sorted(unknown))} are unknown", hint=hint
+                f"the cluster allocates no pod CIDRs, and the CIDRs of {', '.join(sorted(unknown))} are unknown",
+                hint=hint,
             )
         try:
             parts = [ipaddress.ip_network(given[name])] if given[name] else network.subnets(new_prefix=node_mask)
             used[name] = next(p for p in parts if p.overlaps(network) and not any(map(p.overlaps, used.values())))
         except (ValueError, StopIteration):
-            what = f"node_pod_cidr {given[name]} is no" if given[name] else "there is no"
+            what = f"node_pod_cidr {given[name]} is not a" if given[name] else "there is no"
             raise PreflightError(f"{name}: {what} free part of the pod network", hint=hint) from None
     return {name: str(used[name]) for name in given}

@@ -1,4 +1,4 @@
-"""Find what checks depend on in a cluster: DNS, a StorageClass, a policy engine, load balancers, user namespaces."""
+"""Detect the cluster features that checks need: DNS, a StorageClass, a policy engine, load balancers, and more."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 _DEFAULT_CLASS = "storageclass.kubernetes.io/is-default-class"
 # DaemonSets that enforce NetworkPolicies, by the names that their projects use.
-_ENGINES = (
+_POLICY_ENGINES = (
     "antrea-agent",
     "calico-node",
     "canal",
@@ -29,7 +29,7 @@ _ENGINES = (
 
 
 def read(kube: Kube, *, namespace: str, domain: str, dns_ip: str, outside: Sequence[str]) -> ClusterFeatures:
-    """Read everything from the API; ``dns_ip`` is the address of the DNS Service in the inventory, if it has one."""
+    """Read the cluster's features from the API; ``dns_ip`` is the inventory's address of the DNS Service, or empty."""
     services, daemonsets = kube.get(resources.SERVICES), kube.get(resources.DAEMON_SETS, metadata_only=True)
     return ClusterFeatures(
         version=kube.version().partition("-")[0].partition("+")[0],
@@ -38,9 +38,9 @@ def read(kube: Kube, *, namespace: str, domain: str, dns_ip: str, outside: Seque
         dns=_first(_name(each) for each in services if _is_dns(each, dns_ip)),
         outside=tuple(outside),
         storage_class=_first(_name(each) for each in kube.get(resources.STORAGE_CLASSES) if _is_default(each)),
-        policy_engine=_first(_name(each) for each in daemonsets if _name(each) in _ENGINES),
-        balancer=_first(_name(each) for each in services if _is_balanced(each)),
-        user_namespaces=frozenset(_name(each) for each in kube.get(resources.NODES) if _maps_users(each)),
+        policy_engine=_first(_name(each) for each in daemonsets if _name(each) in _POLICY_ENGINES),
+        balancer=_first(_name(each) for each in services if _has_load_balancer(each)),
+        user_namespaces=frozenset(_name(each) for each in kube.get(resources.NODES) if _supports_user_namespaces(each)),
     )
 
 
@@ -60,11 +60,11 @@ def _is_default(storage_class: dict[str, Any]) -> bool:
     return bool(storage_class["metadata"].get("annotations", {}).get(_DEFAULT_CLASS) == "true")
 
 
-def _is_balanced(service: dict[str, Any]) -> bool:
+def _has_load_balancer(service: dict[str, Any]) -> bool:
     status = service.get("status", {}).get("loadBalancer", {})
     return service["spec"].get("type") == "LoadBalancer" and bool(status.get("ingress"))
 
 
-def _maps_users(node: dict[str, Any]) -> bool:
+def _supports_user_namespaces(node: dict[str, Any]) -> bool:
     handlers = node.get("status", {}).get("runtimeHandlers") or []
     return any(each.get("name", "") == "" and each.get("features", {}).get("userNamespaces") for each in handlers)

@@ -17,7 +17,7 @@ from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, Peer, She
 from scaler.verify.context import NamespaceSnapshot, NodeTestContext
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION, RefusedError
-from scaler.verify.objects import main_service, open_policy, optional_services, quick_pods, volume_content
+from scaler.verify.objects import allow_all_policy, main_service, optional_services, smoke_test_pods, volume_content
 from scaler.verify.parts import PARTS
 
 if TYPE_CHECKING:
@@ -34,22 +34,22 @@ _NOT_TRIED = "not tried: no pod runs"
 _AT_ONCE = 64
 # Each check of a node may hold a connection to the API server.
 _NODES_AT_ONCE = 12
-# The parts that checks also use on the other nodes.
-_ON_PEERS = {"port", "ping", "host"}
+# The parts that peers get too, besides the main pod.
+_PARTS_ON_PEERS = {"port", "ping", "host"}
 
 
 class Verification:
     """One run of the chosen checks, in one namespace, on one batch of nodes after the other.
 
     With ``quick``, for the smoke tests of a join, each node gets one small pod that bypasses the scheduler. A check
-    whose objects the cluster refuses is not run. ``unusable`` has the peers that could not serve, with the reason.
+    whose objects the cluster refuses is not run. ``unusable`` has the reason for each peer that could not be used.
     """
 
     _admission: Admission
 
     def __init__(
         self,
-        where: ScratchNamespace,
+        scratch: ScratchNamespace,
         facts: ClusterFeatures,
         chosen: Sequence[Check],
         *,
@@ -58,22 +58,22 @@ class Verification:
         all_peers: bool = False,
         quick: bool = False,
     ) -> None:
-        self._namespace = where
+        self._namespace = scratch
         self._facts = facts
-        self._wanted = chosen
-        # The checks that run on this batch, and why the cluster refuses what the others need.
-        self._chosen = chosen
+        self._requested_checks = chosen
+        # The checks that run on this batch, and the reason for each part or shared Service that the cluster refuses.
+        self._admitted_checks = chosen
         self._refused: dict[str, str] = {}
         self._refused_services: dict[str, str] = {}
         self._image = image
         self._seconds = scaled(seconds)
         self._all_peers = all_peers
         self._quick = quick
-        # The other nodes that run a pod, and the spec of each Service.
-        self._running: list[str] = []
+        # The peers whose test pod is Ready, and the spec of each test Service by name.
+        self._ready_peers: list[str] = []
         self._services: dict[str, dict[str, Any]] = {}
         self._places: dict[str, PodPlace] = {}
-        self._snapshot = NamespaceSnapshot(where)
+        self._snapshot = NamespaceSnapshot(scratch)
         self._created_at = 0.0
         self._deadline = 0.0
         self.unusable: dict[str, str] = {}
@@ -85,26 +85,36 @@ class Verification:
 
     def begin(self, holder: str = "") -> None:
         """Create the namespace and the shared objects."""
-        hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._wanted)
+        hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._requested_checks)
         self._namespace.open(holder if self._namespace.temporary else "", privileged=hosts)
         self._admission = Admission(self._namespace, self._image)
         place = self._admission.place()
-        # The Service gets two ClusterIPs wherever RequireDualStack would, and a single-stack cluster admits it too.
+        # PreferDualStack gives the Service two ClusterIPs in a dual-stack cluster, and is also valid with a single
+        # stack.
         (service,) = main_service(place, ipFamilyPolicy="PreferDualStack")
         if holder:
             service["metadata"]["annotations"][HOLDER_ANNOTATION] = holder
         self._namespace.create([service, *([] if self._quick else volume_content(place))])
-        self._namespace.offer(open_policy(place))
-        needed = {name for check in self._wanted for name in check.needs if name != "balanced" or self._facts.balancer}
+        self._namespace.create_optional(allow_all_policy(place))
+        needed = {
+            name
+            for check in self._requested_checks
+            for name in check.needs
+            if name != "balanced" or self._facts.balancer
+        }
         for name, objects in optional_services(place, self._facts.domain).items():
-            if name in needed and (why := self._namespace.offer(objects)):
+            if name in needed and (why := self._namespace.create_optional(objects)):
                 self._refused_services[name] = why
         if self._admission.quotas and not self._quick:
-            # Read what the shared objects have left.
+            # Read the quotas again, since the shared objects now use some of them.
             self._admission = Admission(self._namespace, self._image)
 
     def start(self, names: Sequence[str], peers: Sequence[str], *, every_peer: bool = False) -> dict[str, Peer]:
-        """Create the missing objects of ``names`` and ``peers``, wait, and return the nodes whose pod runs."""
+        """Create the missing test objects on the nodes ``names`` and ``peers``, and wait for the main pods.
+
+        One Ready peer is enough, unless ``every_peer`` is set or all peers are tested. Return the addresses of each
+        node whose main pod is Ready.
+        """
         self._deadline = self._namespace.clock.monotonic() + self._seconds
         self._snapshot = NamespaceSnapshot(self._namespace)
         self._admission.quotas.release()
@@ -124,11 +134,13 @@ class Verification:
             if each["metadata"]["name"].startswith(self._namespace.prefix)
         }
         if self.second_service_ip and not any(self._is_ready(name) and self._peer(name).second_ip for name in peers):
-            # The peer whose pod started first may be the only one without the second family.
+            # Wait for the other peers too: the first Ready peer may be the only peer without the second IP family.
             self._wait_for_pods([], peers if any(map(self._is_ready, peers)) and not every_peer else [], all)
         addresses = {name: self._peer(name) for name in (*names, *peers) if self._is_ready(name)}
-        self._running = sorted(filter(addresses.__contains__, peers), key=lambda name: not addresses[name].second_ip)
-        for name in peers if every_peer or not self._running else ():
+        self._ready_peers = sorted(
+            filter(addresses.__contains__, peers), key=lambda name: not addresses[name].second_ip
+        )
+        for name in peers if every_peer or not self._ready_peers else ():
             if name not in addresses:
                 self.unusable[name] = self._why_not_ready(name)
         return addresses
@@ -145,15 +157,15 @@ class Verification:
         Network checks use ``peers``, the ``spare`` nodes if no peer runs a pod, or else the other nodes in ``names``.
         """
         addresses = self.start(names, peers)
-        if spare and addresses and not self._running:
+        if spare and addresses and not self._ready_peers:
             self.delete_pods(peers)
             addresses = self.start(names, spare)
-        if peers and not self._running and self._all_peers:
+        if peers and not self._ready_peers and self._all_peers:
             why = "; ".join(f"{name}: {why}" for name, why in self.unusable.items())
             raise ScalerError(f"{NO_PEER}: {why}", hint="name other nodes with --peer, or leave the option out")
 
         def verify_node(name: str) -> NodeResult:
-            partners = self._running or _others(name, [each for each in names if each in addresses])
+            partners = self._ready_peers or _rotated_without(name, [each for each in names if each in addresses])
             result = self._verify_node(
                 name, [addresses[each] for each in partners][: None if self._all_peers else 1], addresses
             )
@@ -169,8 +181,8 @@ class Verification:
             results.append(result)
         return results
 
-    def run_line(self, check: ShellCheck, name: str, peer: str) -> Result:
-        """Run one check of ``name`` with ``peer``; raises ScalerError if it cannot run."""
+    def run_shell_check(self, check: ShellCheck, name: str, peer: str) -> Result:
+        """Run one shell check for the node ``name`` against ``peer``; raises ScalerError if the check cannot run."""
         if not (self._is_ready(name) and self._is_ready(peer)):
             raise ScalerError(f"the pod on {name} or on {peer} no longer runs")
         self._deadline = self._namespace.clock.monotonic() + self._seconds
@@ -183,8 +195,8 @@ class Verification:
         pods = [self._places[name].name("main") for name in names]
         self._namespace.kube.delete(resources.PODS, pods, namespace=self._namespace.namespace, grace_seconds=0)
 
-    def end(self, names: Sequence[str]) -> None:
-        """Delete the objects of a batch, so that the next one has enough resources."""
+    def delete_batch(self, names: Sequence[str]) -> None:
+        """Delete the workloads and Services of the nodes ``names``, to free resources for the next batch."""
         numbers = ",".join(str(self._places[name].number) for name in names)
         self._namespace.kube.within(checks.DELETION_SECONDS).delete_all(
             (resources.DEPLOYMENTS, resources.STATEFUL_SETS, resources.PODS, resources.SERVICES),
@@ -195,15 +207,20 @@ class Verification:
         )
 
     def _place_nodes(self, names: Sequence[str]) -> None:
-        """Give each new node its number, and read its taints."""
+        """Assign a number to each node that is new to this verification, and read the node's taints."""
         new = [name for name in names if name not in self._places]
         taints = {node.name: taints_of(node) for node in nodes(self._namespace.kube, new)} if new else {}
         for name in new:
-            self._places[name] = self._admission.place(name, len(self._places), taints.get(name, ()), bound=self._quick)
+            self._places[name] = self._admission.place(
+                name, len(self._places), taints.get(name, ()), use_node_name=self._quick
+            )
 
     def _main_pods(self, names: Sequence[str], peers: Sequence[str]) -> tuple[list[dict[str, Any]], list[str]]:
-        """Return the main pods, and the peers that get one; raises RefusedError if no check can run."""
-        build = quick_pods if self._quick else PARTS["main"].objects
+        """Return the main part's objects for all nodes, and the peers whose main pod is admitted.
+
+        Raises RefusedError if the pod of a verified node, or of a required peer, is refused.
+        """
+        build = smoke_test_pods if self._quick else PARTS["main"].objects
         pods = [item for name in names for item in self._admission.admit(build, self._places[name])]
         admitted: list[str] = []
         for name in peers:
@@ -218,36 +235,41 @@ class Verification:
         return pods, admitted
 
     def _other_parts(self, names: Sequence[str], peers: Sequence[str]) -> list[dict[str, Any]]:
-        """Choose the checks whose parts the cluster admits on all nodes, and return these parts."""
+        """Choose the checks whose parts are admitted on all nodes; return the objects of these parts, except "main"."""
         self._refused = dict(self._refused_services)
-        needed = {part for check in self._wanted for part in _parts_of(check)} - {"main"}
+        needed = {part for check in self._requested_checks for part in _parts_of(check)} - {"main"}
         objects = {}
         for part in (part for part in PARTS.values() if part.name in needed):
             on = [
                 name
-                for name in (*names, *(peers if part.name in _ON_PEERS else ()))
+                for name in (*names, *(peers if part.name in _PARTS_ON_PEERS else ()))
                 if part.supported(self._facts, name)
             ]
             try:
                 objects[part.name] = [i for name in on for i in self._admission.admit(part.objects, self._places[name])]
             except RefusedError as e:
                 self._refused[part.name] = e.why
-        self._chosen = [check for check in self._wanted if not _parts_of(check) & self._refused.keys()]
-        used = {part for check in self._chosen for part in _parts_of(check)}
+        self._admitted_checks = [
+            check for check in self._requested_checks if not _parts_of(check) & self._refused.keys()
+        ]
+        used = {part for check in self._admitted_checks for part in _parts_of(check)}
         return [item for part, items in objects.items() if part in used for item in items]
 
-    def _not_run(self) -> list[Result]:
+    def _refused_results(self) -> list[Result]:
         return [
             Result(check=check.name, group=check.group, outcome="not run", reason=self._refused[min(refused)])
-            for check in self._wanted
+            for check in self._requested_checks
             if (refused := _parts_of(check) & self._refused.keys())
         ]
 
     def _wait_for_pods(
         self, names: Sequence[str], peers: Sequence[str], enough: Callable[[Iterable[bool]], bool]
     ) -> None:
-        """Wait for the pods that checks connect to, unless they have failed: on ``names``, and on ``enough`` peers."""
-        hosts = any("host" in _parts_of(check) for check in self._chosen)
+        """Wait until the test pods are Ready on all of ``names``, and on ``enough`` (any or all) of ``peers``.
+
+        A node whose main pod has failed is not waited for.
+        """
+        hosts = any("host" in _parts_of(check) for check in self._admitted_checks)
 
         def states(on: Sequence[str]) -> list[bool]:
             alive = (name for name in on if self._status(name).get("phase") != "Failed")
@@ -261,7 +283,10 @@ class Verification:
         return dict((self._snapshot.pod(self._places[name].name("main")) or {}).get("status", {}))
 
     def _is_full(self, name: str) -> bool:
-        """Return whether other pods took the room of the test pod, as Pending pods do on a node without a cordon."""
+        """Return whether the kubelet rejected the test pod because other workloads have filled the node.
+
+        Pending pods can fill a node that joins without a cordon. DaemonSet pods alone do not make a node full.
+        """
         if not self._status(name).get("reason", "").startswith("OutOf"):
             return False
         try:
@@ -295,16 +320,16 @@ class Verification:
         if name in addresses:
             results = self._run_checks(self._context(name, peers, addresses[name], stages))
         elif self._quick and self._is_full(name):
-            results = _all_not_run(self._chosen, f"the node is full: {self._why_not_ready(name)}")
+            results = _all_not_run(self._admitted_checks, f"the node is full: {self._why_not_ready(name)}")
         else:
-            results = _results_without_pod(self._chosen, self._why_not_ready(name), self._seconds)
+            results = _results_without_pod(self._admitted_checks, self._why_not_ready(name), self._seconds)
         seconds = self._namespace.clock.monotonic() - (self._created_at if name in addresses else began)
         return NodeResult(
             node=name,
             peers=tuple(peer.name for peer in peers),
             seconds=round(seconds, 2),
             stages=stages,
-            checks=tuple(sorted([*results, *self._not_run()], key=lambda each: (each.group, each.check))),
+            checks=tuple(sorted([*results, *self._refused_results()], key=lambda each: (each.group, each.check))),
         )
 
     def _context(self, name: str, peers: Sequence[Peer], own: Peer, stages: dict[str, float]) -> NodeTestContext:
@@ -324,36 +349,38 @@ class Verification:
 
     def _run_checks(self, context: NodeTestContext) -> list[Result]:
         results: list[Result] = []
-        # Large packets are sent first: later, the kernel knows the path MTU.
+        # The MTU checks run first: after other traffic, the kernel knows the path MTU, which would hide a mismatch.
         for first in (True, False):
             with Threads(_AT_ONCE) as pool:
                 shell_checks = [pool.submit(self._run_side, context, side, first=first) for side in SIDES]
-                by_api = [each for each in self._chosen if isinstance(each, ApiCheck) and not each.last and not first]
+                by_api = [
+                    each for each in self._admitted_checks if isinstance(each, ApiCheck) and not each.last and not first
+                ]
                 api_checks = [pool.submit(_run_api_check, each, context) for each in by_api]
                 results += [result for each in shell_checks for result in each.result()]
                 results += [each.result() for each in api_checks]
-        last = [each for each in self._chosen if isinstance(each, ApiCheck) and each.last]
+        last = [each for each in self._admitted_checks if isinstance(each, ApiCheck) and each.last]
         return results + [_run_api_check(each, context) for each in last]
 
     def _run_side(self, context: NodeTestContext, side: Side, *, first: bool) -> list[Result]:
-        """Run the lines of one side; those for the peers' side run on each peer."""
-        lines = checks.lines(self._chosen, side, first=first)
+        """Run the shell checks of one side: on the verified node, or on its peers."""
+        lines = checks.shell_checks_for(self._admitted_checks, side, first=first)
         if not lines:
             return []
         part, on_peers = SIDES[side]
         if not on_peers:
             return self._run_lines(context, lines, context.target.name(part))
         peers = [peer.name for peer in context.target.peers]
-        if self._running and not self._all_peers:
-            return self._run_on_any(context, lines, part, dict.fromkeys([*peers, *self._running]))
+        if self._ready_peers and not self._all_peers:
+            return self._run_on_any(context, lines, part, dict.fromkeys([*peers, *self._ready_peers]))
         by_peer = [self._run_lines(context, lines, self._places[name].name(part), name) for name in peers]
-        # If there is no pod to run them in, the lines themselves have the reason.
+        # Without a peer, each check reports that it does not apply.
         return _worst(by_peer) if by_peer else checks.results(lines, "", context.target)
 
     def _run_on_any(
         self, context: NodeTestContext, lines: Sequence[ShellCheck], part: str, peers: Iterable[str]
     ) -> list[Result]:
-        """Run lines on the first of ``peers`` where that works: a fault of theirs is not one of the verified node."""
+        """Run shell checks on the first of ``peers`` where exec works, so that a faulty peer does not fail the node."""
         failures = []
         for name in peers:
             try:
@@ -369,7 +396,7 @@ class Verification:
     def _run_lines(
         self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str, peer: str = ""
     ) -> list[Result]:
-        """Run lines in a pod; if that fails, they have failed, and the reason names the ``peer``."""
+        """Run shell checks in ``pod``; if exec fails, report them as failed, and name the ``peer`` in the reason."""
         try:
             return self._run_script(context, lines, pod)
         except ScalerError as e:
@@ -380,7 +407,7 @@ class Verification:
             return [_with_reason(each, why) if each.outcome == "failed" else each for each in results]
 
     def _run_script(self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str) -> list[Result]:
-        """Return the results of lines in a pod; raises ScalerError if they cannot run there."""
+        """Run shell checks in ``pod`` and return their results; raises ScalerError if they cannot run there."""
         script = checks.script(lines, context.target)
         if script == "true":
             return checks.results(lines, "", context.target)
@@ -400,19 +427,19 @@ def reasons(result: NodeResult) -> str:
 
 
 def _parts_of(check: Check) -> set[str]:
-    """Return the parts that a check needs on its node, and the shared Services."""
+    """Return the names of the parts and shared Services that a check needs."""
     part = {SIDES[check.side][0]} if isinstance(check, ShellCheck) else set()
     return {*check.needs, *part}
 
 
-def _others(name: str, names: Sequence[str]) -> list[str]:
-    """Return the other ``names``, beginning with those after ``name``, so that each node gets another peer."""
+def _rotated_without(name: str, names: Sequence[str]) -> list[str]:
+    """Return ``names`` without ``name``, rotated to begin after it, so that each node gets a different first peer."""
     at = names.index(name) if name in names else 0
     return [each for each in (*names[at:], *names[:at]) if each != name]
 
 
 def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
-    # Checks run in parallel, and each has its own waits.
+    # Checks run in parallel, so each gets a copy of the context to record its own timeout.
     context, began = copy(context), context.clock.monotonic()
     try:
         result = check.inspect(context)
@@ -423,7 +450,7 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
         result = f"unexpected response: {type(e).__name__}: {e}"
     seconds = round(context.clock.monotonic() - began, 2)
     if isinstance(result, Absent):
-        return Result(check=check.name, group=check.group, outcome="not there", reason=result.what, seconds=seconds)
+        return Result(check=check.name, group=check.group, outcome="not there", reason=result.reason, seconds=seconds)
     outcome = "failed" if result else "passed"
     reason = " ".join(result.split())
     if reason and context.reached_limit:
@@ -432,8 +459,8 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
 
 
 def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
-    """Return the results if a node's main pod does not run: all checks have failed, and one of them has the reason."""
-    explained = checks.most_basic(chosen)
+    """Return a failure for each check of a node whose main pod does not run; the most basic check has the reason."""
+    explained = checks.most_basic_check(chosen)
     text = f"the pod does not run after {limit_text(min(scaled(START_SECONDS), seconds))}: {why}"
     return [
         Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else _NOT_TRIED)
@@ -446,8 +473,8 @@ def _all_not_run(chosen: Sequence[Check], why: str) -> list[Result]:
 
 
 def _without_peer(result: Result) -> Result:
-    """Return a check between nodes as not run: the cluster has other nodes, but none of them runs a test pod."""
-    needs_peer = result.outcome == "not there" and result.reason == checks.OTHER_NODE.what
+    """Change a result that lacked a peer to "not run": the cluster has other nodes, but none runs a test pod."""
+    needs_peer = result.outcome == "not there" and result.reason == checks.NO_OTHER_NODE.reason
     return result.model_copy(update={"outcome": "not run", "reason": NO_PEER}) if needs_peer else result
 
 
@@ -456,6 +483,6 @@ def _with_reason(result: Result, why: str) -> Result:
 
 
 def _worst(by_peer: Sequence[Sequence[Result]]) -> list[Result]:
-    """Return one result for each check from the results of all peers; it has failed if it failed on one of them."""
+    """Return the worst result of each check over all peers."""
     order = {"failed": 0, "not there": 1, "passed": 2}
     return [min(each, key=lambda result: order[result.outcome]) for each in zip(*by_peer, strict=True)]

@@ -1,4 +1,4 @@
-"""What prevents a drain, and the options that allow it."""
+"""Describe the obstacles that prevent a drain, and the options that override them."""
 
 from __future__ import annotations
 
@@ -14,30 +14,30 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Drain
     from scaler.plan.pods import Leaving
 
-# Of each cause, a message names no more pods than this.
-_NAMED = 20
+# The maximum number of pods that a message lists for one node and cause.
+_MAX_LISTED = 20
 
 
 class Cause(Enum):
-    """Why a drain is refused: a heading for the message, and the option that allows it, if there is one."""
+    """Why a drain is refused: a heading for the message, and the option, if any, that overrides the refusal."""
 
-    bare = ("no controller starts these again", "--force")
-    once = ("these run once, and their work is lost", "--force")
-    daemon = ("these are a DaemonSet's and end with the node", "--ignore-daemonsets")
-    data = ("these lose data that is on the node", "--delete-emptydir-data")
-    room = ("these fit on no node that stays", "--allow-pending")
-    down = ("these fit on no other node, and are down during the reboot", "--allow-pending")
-    no_return = ("these fit on no other node, and do not come back after the reboot", "")
-    still_down = ("these are still down after an earlier drain", "")
-    budget = ("these can never be evicted", "")
-    protected = ("an annotation protects these", "")
+    bare = ("no controller starts these pods again", "--force")
+    once = ("these pods run once, and their work is lost", "--force")
+    daemon = ("these pods belong to a DaemonSet and stop with the node", "--ignore-daemonsets")
+    data = ("these pods or volumes lose data that is on the node", "--delete-emptydir-data")
+    room = ("these pods fit on no node that stays", "--allow-pending")
+    down = ("these pods fit on no other node, and are down during the reboot", "--allow-pending")
+    no_return = ("these pods fit on no other node, and do not come back after the reboot", "")
+    still_down = ("these workloads are still down after an earlier drain", "")
+    budget = ("these pods can never be evicted", "")
+    protected = ("protected by an annotation", "")
 
     def __init__(self, heading: str, option: str) -> None:
         self.heading, self.option = heading, option
 
 
 class Obstacle(NamedTuple):
-    """One pod or volume, with its details, that keeps ``node`` from being drained; ``remedy`` is a next step."""
+    """A reason why ``node`` cannot be drained; ``subject`` describes the pod or volume, ``remedy`` the next step."""
 
     node: str
     cause: Cause
@@ -50,8 +50,8 @@ class Obstacle(NamedTuple):
         return _line(self.cause, [self.subject])
 
 
-def of_pods(pods: Iterable[Leaving], drain: Drain) -> Iterator[Obstacle]:
-    """Yield the losses of ``pods`` that the options in ``drain`` do not allow."""
+def loss_obstacles(pods: Iterable[Leaving], drain: Drain) -> Iterator[Obstacle]:
+    """Yield an obstacle for each loss of a pod or its data that the options in ``drain`` do not allow."""
     for pod in pods:
         if pod.fate is Fate.bare and not drain.force:
             yield Obstacle(pod.node, Cause.bare, pod.key)
@@ -72,7 +72,7 @@ def as_lines(obstacles: Sequence[Obstacle]) -> list[str]:
 
 
 def options(obstacles: Sequence[Obstacle]) -> str:
-    """Return the options that allow ``obstacles``, as far as any do."""
+    """Return the command-line options that override ``obstacles``; some obstacles have no such option."""
     return " ".join(dict.fromkeys(each.cause.option for each in obstacles if each.cause.option))
 
 
@@ -89,5 +89,5 @@ def refuse(obstacles: Sequence[Obstacle]) -> None:
 
 
 def _line(cause: Cause, subjects: Sequence[str]) -> str:
-    more = f" and {len(subjects) - _NAMED} more" if len(subjects) > _NAMED else ""
-    return f"{cause.heading}: {', '.join(subjects[:_NAMED])}{more}"
+    more = f" and {len(subjects) - _MAX_LISTED} more" if len(subjects) > _MAX_LISTED else ""
+    return f"{cause.heading}: {', '.join(subjects[:_MAX_LISTED])}{more}"

@@ -6,8 +6,8 @@ from scaler.gateways.kube import resources
 from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.verify.checks import (
     NO_DNS,
+    NO_OTHER_NODE,
     NOT_THERE,
-    OTHER_NODE,
     TIMEOUT_SECONDS,
     Absent,
     ApiCheck,
@@ -41,31 +41,31 @@ _BALANCER_SECONDS = 60
 def _load_balancer(context: CheckContext) -> str | Absent:
     if not context.target.facts.balancer:
         return Absent("no Service of this cluster has the address of a load balancer")
-    if not context.until(lambda: bool(_address(context)), _BALANCER_SECONDS):
+    if not context.until(lambda: bool(_balancer_address(context)), _BALANCER_SECONDS):
         return "the Service of type LoadBalancer got no address in time"
-    address = _address(context)
+    address = _balancer_address(context)
     return context.run("main", f"({fetch(address, f'the load balancer at {address}')}) || true").strip()
 
 
-def _address(context: CheckContext) -> str:
+def _balancer_address(context: CheckContext) -> str:
     service = context.kube.find(resources.SERVICES, f"{context.target.prefix}balanced", namespace=context.namespace)
     points = (service or {}).get("status", {}).get("loadBalancer", {}).get("ingress")
     return str(points[0].get("ip") or points[0].get("hostname") or "") if points else ""
 
 
-# Without session affinity, one of two pods would answer all of these requests by chance only once in a thousand times.
-_TIMES = 11
+# The number of requests. Without session affinity, the chance that they all reach the same of two pods is 1 in 1024.
+_AFFINITY_REQUESTS = 11
 
 
 def _session_affinity(target: CheckTarget) -> str | Absent:
     if not target.peers:
-        return OTHER_NODE
+        return NO_OTHER_NODE
     once = fetch_pod_name(target.affine_ip)
     return (
         f"end=$(($(date +%s) + {scaled_int(TIMEOUT_SECONDS)})); "
         f'until n=$({once}); [ "$n" ] || [ "$(date +%s)" -ge $end ]; do sleep 0.5; done; '
         f'[ "$n" ] || {{ echo "the Service at {target.affine_ip} does not answer"; exit 1; }}; '
-        f"for _ in $(seq {_TIMES - 1}); do m=$({once}); "
+        f"for _ in $(seq {_AFFINITY_REQUESTS - 1}); do m=$({once}); "
         f'[ "$m" = "$n" ] || {{ echo "one client reached $n and then ${{m:-no pod}}"; exit 1; }}; done'
     )
 
@@ -85,7 +85,7 @@ _ANSWER_SECONDS = 10
 
 
 def _dns_answers(target: CheckTarget) -> str | Absent:
-    """Resolve a name that has always existed, so that no cache can have a negative answer for it."""
+    """Return a shell line that resolves kubernetes.default, for which no DNS cache can have a negative answer."""
     if not target.facts.dns:
         return NO_DNS
     return (
@@ -102,7 +102,7 @@ def _dns_answers(target: CheckTarget) -> str | Absent:
     )
 
 
-# The DNS server that pods on this node get, a node-local cache for example, resolves the name of the API's Service.
+# The DNS server in the pod's resolv.conf, which may be a node-local cache, resolves kubernetes.default.
 DNS_ANSWERS = ShellCheck("dns-answers", "node", _dns_answers, group="dns", full=False)
 
 CHECKS = (
@@ -119,7 +119,7 @@ CHECKS = (
     ApiCheck("headless", "services", _headless, needs=("main", "headless")),
     # A Service of type LoadBalancer gets an address, which answers from this node.
     ApiCheck("load-balancer", "services", _load_balancer, needs=("main", "balanced")),
-    # A NodePort on other nodes leads to the pod on this one.
+    # A NodePort on other nodes forwards to the pod on this node.
     ShellCheck(
         "node-port",
         "node",
@@ -134,7 +134,7 @@ CHECKS = (
         group="services",
         needs=("port",),
     ),
-    # A NodePort on this node leads to pods on other nodes.
+    # A NodePort on this node forwards to pods on other nodes.
     ShellCheck(
         "node-port-here",
         "peer",
@@ -164,26 +164,26 @@ CHECKS = (
         lambda t: fetch(t.service_ip, f"the Service at {t.service_ip}"),
         group="services",
     ),
-    # A Service leads from one pod to another on the same node, which requires that bridged packets pass kube-proxy's
-    # rules.
+    # A pod reaches another pod on the same node through a Service. This requires that bridged packets pass through
+    # kube-proxy's rules.
     ShellCheck(
         "service-on-same-node",
         "ready",
         lambda t: fetch(t.own.service_ip, f"the Service at {t.own.service_ip}, whose pod is on the same node,"),
         group="services",
     ),
-    # A Service's ClusterIP leads from another node to the pod on this one.
+    # A pod on another node reaches the pod on this node through a Service's ClusterIP.
     ShellCheck(
         "service-reaches-node",
         "peer",
         lambda t: (
             fetch(t.own.service_ip, f"the Service of {t.own.name}'s pod at {t.own.service_ip}")
             if t.peers
-            else OTHER_NODE
+            else NO_OTHER_NODE
         ),
         group="services",
     ),
-    # A Service with session affinity leads one client to one pod, each time.
+    # A Service with session affinity sends all requests of a client to the same pod.
     ShellCheck("session-affinity", "node", _session_affinity, group="services", needs=("affine",)),
     # The name of a headless Service resolves to the addresses of its pods.
     ShellCheck(
