@@ -7,12 +7,11 @@ a change, unless it is listed here as only reading.
 from __future__ import annotations
 
 import re
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.cli import run_change
+from scaler.app.change import Change
 from scaler.cli.output import plan_view
 from scaler.drivers import power
 from scaler.engine.run import Engine
@@ -74,19 +73,17 @@ class NamedHosts:
         self._command: object = None
         self._first_plans: dict[object, set[str]] = {}
         self._running: list[set[str]] = []
-        patched.setattr(run_change, "observe", self._of_command(run_change.observe))
+        patched.setattr(Change, "confirm_and_run", self._of_command(Change.confirm_and_run))
         for name in ("run", "roll_back"):
             patched.setattr(Engine, name, self._of_run(getattr(Engine, name)))
         for (owner, name), changed in _WAYS.items():
             patched.setattr(owner, name, self._watched(getattr(owner, name), changed))
 
-    def _of_command(self, observe: Any) -> Any:
-        @contextmanager
-        def observing(report: object, *more: Any) -> Iterator[Any]:
-            self._command = report
+    def _of_command(self, confirm_and_run: Any) -> Any:
+        def observing(change: Change, *more: Any) -> Any:
+            self._command = change.command
             try:
-                with observe(report, *more) as observers:
-                    yield observers
+                return confirm_and_run(change, *more)
             finally:
                 self._command = None
 

@@ -6,8 +6,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
+from scaler.app import session as sessions
+from scaler.app.change import Change, Proposal, warn_of_unfinished
 from scaler.app.inventory.networks import must_be_supported
 from scaler.drivers import cni
+from scaler.engine.lock import locked
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
@@ -21,9 +24,11 @@ from scaler.steps.cluster import pki
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
+    from scaler.engine.events import Observer
+    from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
     from scaler.preflight import Finding
@@ -46,6 +51,22 @@ def _check_router_id(session: Session, host: Host) -> None:
             f"{host.name} receives VRRP advertisements for router id {router} from {', '.join(others)}",
             hint="set another vrrp_router_id; nothing was changed",
         )
+
+
+def create(change: Change, cluster: Cluster, *, prompts: bool) -> tuple[Plan, Outcome | None]:
+    """Plan and create ``cluster``. It has no Lease yet, so the hosts are checked again if the change ``prompts``."""
+    with locked(cluster.name, "init"), sessions.opened(cluster) as session:
+        session.prepare = change.command.prepare
+        session.require_known_hosts()
+        warn_of_unfinished(change.command, cluster.name)
+        plan = prepare(session, progress=change.command.say)
+
+        def run(observers: Sequence[Observer]) -> Outcome:
+            if prompts:
+                must_be_new(session, plan, progress=change.command.say)
+            return session.run(plan, observers)
+
+        return plan, change.confirm_and_run(session, Proposal(plan, run))
 
 
 def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:

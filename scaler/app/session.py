@@ -18,7 +18,6 @@ from scaler.cloud.session import CloudSession
 from scaler.drivers import cni, lb
 from scaler.engine.journal import read_facts, state_dir
 from scaler.engine.lease import StalePlanError
-from scaler.engine.lock import locked
 from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
 from scaler.gateways import inventory, tls
@@ -316,12 +315,12 @@ def _must_be_current(cluster: Cluster) -> None:
 
 
 @contextmanager
-def changing(cluster: Cluster, doing: str) -> Iterator[Session]:
-    """Hold the lock of ``cluster`` on this machine and connect its clients, to plan a change and run it.
+def changing(cluster: Cluster) -> Iterator[Session]:
+    """Connect the clients of ``cluster``, whose lock the caller holds, to plan a change and run it.
 
     Raises StalePlanError if another command changed the inventory after it was read.
     """
-    with locked(cluster.name, doing), opened(cluster) as session:
+    with opened(cluster) as session:
         _must_be_current(session.cluster)
         session.require_known_hosts()
         session.playbooks.start()

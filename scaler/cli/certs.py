@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import shlex
 from functools import partial
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from scaler.cli import names
 from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import on_hosts, perform, read_inventory, repeat_if_stale
+from scaler.cli.run_change import change_of
 from scaler.errors import InputError
+
+if TYPE_CHECKING:
+    from scaler.app.session import Session
 
 Hosts = Annotated[
     list[str] | None,
@@ -109,21 +112,18 @@ def renew(
         words = [*(hosts or ()), *(["--all"] if everything else ["--within", within]), *["--ca"] * ca]
         command = f"scaler certs renew {shlex.join(words)}"
 
-        def change() -> None:
-            with on_hosts(
-                report, read_inventory(report, cluster), " ".join(["certs renew", *(hosts or ())])
-            ) as session:
-                allowed = session.cluster.hosts() if allow_runtime_restart else ()
-                options = use_case.RenewalOptions(
-                    timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command
-                )
-                wanted = use_case.prepare(session, hosts or (), options, progress=report.say)
-                run = perform(report, session, wanted)
-                left = None if plan else use_case.error(wanted, options, session.cluster, session.clock.now())
-                show = partial(outcome.show, run, verbose=verbose)
-                report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}) or left)
+        def act(session: Session) -> None:
+            allowed = session.cluster.hosts() if allow_runtime_restart else ()
+            options = use_case.RenewalOptions(
+                timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command
+            )
+            wanted = use_case.prepare(session, hosts or (), options, progress=report.say)
+            run = change_of(report).perform(session, wanted)
+            left = None if plan else use_case.error(wanted, options, session.cluster, session.clock.now())
+            show = partial(outcome.show, run, verbose=verbose)
+            report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}) or left)
 
-        repeat_if_stale(report, change)
+        change_of(report).on_hosts(cluster, " ".join(["certs renew", *(hosts or ())]), act)
 
 
 @commands.command("approve", epilog="Example:\n\nscaler certs approve --cluster prod")

@@ -37,17 +37,7 @@ from scaler.cli.options import (
     host_by_address,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import (
-    carry_out,
-    change_hosts,
-    change_pools,
-    on_hosts,
-    present,
-    read_inventory,
-    repeat_if_stale,
-    show_plan,
-    warn_of_unfinished,
-)
+from scaler.cli.run_change import carry_out, change_hosts, change_of, change_pools
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
@@ -142,16 +132,14 @@ def add_master(
         from scaler.app.workers.add import choose
 
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
-        doing = f"add-master {new.name if new else ' '.join(hosts)}"
-
-        def change() -> None:
-            known = read_inventory(report, cluster)
-            chosen = choose(known, hosts, new, to_be="master")
-            with on_hosts(report, known, doing) as session:
-                wanted = use_case.plan_masters(session, chosen, allow_even=allow_even, progress=report.say)
-                carry_out(report, session, wanted)
-
-        repeat_if_stale(report, change)
+        change_of(report).on_chosen_hosts(
+            cluster,
+            f"add-master {new.name if new else ' '.join(hosts)}",
+            lambda known: choose(known, hosts, new, to_be="master"),
+            lambda session, chosen: carry_out(
+                report, session, use_case.plan_masters(session, chosen, allow_even=allow_even, progress=report.say)
+            ),
+        )
 
 
 def remove_master(
@@ -286,16 +274,14 @@ def add_etcd(
 
     with reporting("add-etcd", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
-        doing = f"add-etcd {new.name if new else ' '.join(hosts)}"
-
-        def change() -> None:
-            known = read_inventory(report, cluster)
-            chosen = choose(known, hosts, new, to_be="etcd member")
-            with on_hosts(report, known, doing) as session:
-                wanted = use_case.plan_members(session, chosen, allow_even=allow_even, progress=report.say)
-                carry_out(report, session, wanted)
-
-        repeat_if_stale(report, change)
+        change_of(report).on_chosen_hosts(
+            cluster,
+            f"add-etcd {new.name if new else ' '.join(hosts)}",
+            lambda known: choose(known, hosts, new, to_be="etcd member"),
+            lambda session, chosen: carry_out(
+                report, session, use_case.plan_members(session, chosen, allow_even=allow_even, progress=report.say)
+            ),
+        )
 
 
 def remove_etcd(
@@ -376,32 +362,20 @@ def init(
     """
     with reporting("init", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app import init as use_case
-        from scaler.app.session import opened, read_cluster
+        from scaler.app.session import read_cluster
         from scaler.cli.output import outcome as outcome_view
-        from scaler.cli.output.progress import ProgressPrinter
-        from scaler.engine.lock import locked
 
         known = read_cluster(cluster)
-        with locked(known.name, "init"), opened(known) as session:
-            session.prepare = prepare_hosts
-            session.require_known_hosts()
-            warn_of_unfinished(report, known.name)
-            wanted = use_case.prepare(session, progress=report.say)
-            present(report, wanted, lambda: show_plan(report, wanted, session), ask=not plan)
-            run = None
-            if not plan:
-                if not yes:
-                    # No Lease shows whether someone else built a cluster before the user confirmed the plan.
-                    use_case.must_be_new(session, wanted, progress=report.say)
-                run = session.run(wanted, [ProgressPrinter(report)])
-            error = outcome_view.error(run, {})
-            steps = _next_steps(known) if run and not error else []
-            data = {
-                **outcome_view.data(wanted, run, {}),
-                "kubeconfig": str(known.settings.admin_kubeconfig),
-                "next": steps,
-            }
-            report.result(data, lambda: _show_init(run, known.settings.admin_kubeconfig, steps), error)
+        report.prepare = prepare_hosts
+        wanted, run = use_case.create(change_of(report), known, prompts=not yes)
+        error = outcome_view.error(run, {})
+        steps = _next_steps(known) if run and not error else []
+        data = {
+            **outcome_view.data(wanted, run, {}),
+            "kubeconfig": str(known.settings.admin_kubeconfig),
+            "next": steps,
+        }
+        report.result(data, lambda: _show_init(run, known.settings.admin_kubeconfig, steps), error)
 
 
 def _next_steps(known: inventory.Cluster) -> list[str]:

@@ -29,8 +29,7 @@ from scaler.cli.options import (
     drain_of,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.rounds import change_in_rounds
-from scaler.cli.run_change import change_hosts, change_pools
+from scaler.cli.run_change import change_hosts, change_in_rounds, change_pools
 from scaler.errors import InputError
 
 _EXAMPLES = """Examples:

@@ -6,42 +6,26 @@ from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from scaler.cli import names
 from scaler.cli.options import AllowUntested, Cluster, Commit, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import (
-    announce,
-    change_pools,
-    check_inventory,
-    confirm,
-    in_cloud,
-    observe,
-    on_hosts,
-    present,
-    repeat_if_stale,
-    show_plan,
-    track_installer,
-    warn_of_unshared,
-)
+from scaler.cli.run_change import change_of, change_pools, confirm
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
+    from scaler.app.session import Session
     from scaler.cli.output.report import Report
     from scaler.cloud.session import CloudSession
     from scaler.engine import history
-    from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
-    from scaler.model.clouds import CloudCluster
-    from scaler.plan.plan import AnyPlan
     from scaler.plan.pool_plan import PoolPlan
 
-P = TypeVar("P", bound="AnyPlan")
 Run = Annotated[
     str, typer.Argument(metavar="RUN", help="A run's name, or a unique prefix of it.", autocompletion=names.runs)
 ]
@@ -114,6 +98,7 @@ def show(run: Run, cluster: Cluster, html: Html = None, local: Local = False, ou
 
 def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[history.Run]]:
     """Return the name of a cluster and its runs."""
+    from scaler.app.change import read_runs
     from scaler.app.session import any_opened, read_any
     from scaler.engine import history
 
@@ -121,13 +106,7 @@ def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[
     if local:
         return known.name, history.runs(known.name)
     with any_opened(known) as session:
-        return known.name, _all_runs(report, session)
-
-
-def _all_runs(report: Report, session: Runner) -> list[history.Run]:
-    found = session.all_runs()
-    warn_of_unshared(report, session)
-    return found
+        return known.name, read_runs(report, session)
 
 
 @commands.command(epilog="Example: scaler runs resume --cluster prod")
@@ -150,67 +129,29 @@ def resume(
     """
     with reporting("runs resume", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.runs import resume as use_case
-        from scaler.app.session import read_any
-        from scaler.cli.output import outcome as outcome_view
-        from scaler.model.clouds import CloudCluster
+        from scaler.app.session import Session
+        from scaler.cli.output import outcome, pool_outcome
+        from scaler.cloud import resume as cloud_runs
+        from scaler.plan.plan import Plan
 
-        report.allow_untested = allow_untested
+        def act(session: Session | CloudSession, all_runs: Sequence[history.Run]) -> None:
+            old = use_case.find_resumable(all_runs, run)
+            report.say(f"run {old.name}: {old.change} {' '.join(old.hosts)}, {old.status}")
+            wanted = (
+                use_case.plan_resume(session, old, all_runs, progress=report.say)
+                if isinstance(session, Session)
+                else cloud_runs.plan_resume(session, old, all_runs, progress=report.say)
+            ).model_copy(update={"allow_untested": allow_untested or old.must_be_understood().allow_untested})
+            new = change_of(report).resume(session, wanted)
+            if wanted.empty:
+                report.say(f"nothing of run {old.name} is missing")
+            show = partial(outcome.show, new)
+            if isinstance(wanted, Plan):
+                report.result(outcome.data(wanted, new, {}), show, outcome.error(new, {}))
+            else:
+                report.result(pool_outcome.data(wanted, new), show, pool_outcome.error_of(wanted, new))
 
-        def change() -> None:
-            known = read_any(cluster)
-            if isinstance(known, CloudCluster):
-                _resume_pools(report, known, run)
-                return
-            with on_hosts(report, known, f"runs resume {run}".rstrip(), of_a_run=True) as session:
-                inspect = partial(use_case.plan_resume, session, progress=report.say)
-                wanted, outcome = _resume_run(report, session, run, inspect)
-                error = outcome_view.error(outcome, {})
-                report.result(outcome_view.data(wanted, outcome, {}), partial(outcome_view.show, outcome), error)
-
-        repeat_if_stale(report, change)
-
-
-def _resume_pools(report: Report, known: CloudCluster, name: str) -> None:
-    from scaler.cli.output import outcome as outcome_view
-    from scaler.cli.output import pool_outcome
-    from scaler.cloud import resume as cloud_runs
-
-    with in_cloud(report, known, f"runs resume {name}".rstrip(), of_a_run=True) as session:
-        inspect = partial(cloud_runs.plan_resume, session, progress=report.say)
-        wanted, outcome = _resume_run(report, session, name, inspect)
-        error = pool_outcome.error_of(wanted, outcome)
-        report.result(pool_outcome.data(wanted, outcome), partial(outcome_view.show, outcome), error)
-
-
-def _resume_run(
-    report: Report, session: Runner, name: str, inspect: Callable[[history.Run, Sequence[history.Run]], P]
-) -> tuple[P, Outcome | None]:
-    """Plan what is missing of a run with ``inspect``, confirm it, and do it as a new run; return both."""
-    from scaler.app.runs import resume as use_case
-
-    all_runs = _all_runs(report, session)
-    old = use_case.find_resumable(all_runs, name)
-    report.say(f"run {old.name}: {old.change} {' '.join(old.hosts)}, {old.status}")
-    allow_untested = report.allow_untested or old.must_be_understood().allow_untested
-    wanted = inspect(old, all_runs).model_copy(update={"allow_untested": allow_untested})
-    committer = check_inventory(report, session, wanted)
-    tracker, update, outcome = track_installer(session, wanted), None, None
-    try:
-        update = tracker.planned() if tracker else None
-    except InputError as e:
-        # No reason to leave a change incomplete: the lines are printed at the end.
-        report.warn(e.message)
-    # If nothing is missing, the new run only records in its journal that the old one is complete.
-    asks = not report.plan_only and not wanted.empty
-    present(report, wanted, partial(show_plan, report, wanted, session, update), ask=asks)
-    if report.plan_only:
-        announce(report, update)
-    else:
-        with observe(report, tracker, committer) as observers:
-            outcome = session.run(wanted, observers)
-    if wanted.empty:
-        report.say(f"nothing of run {old.name} is missing")
-    return wanted, outcome
+        change_of(report).on_runs(cluster, f"runs resume {run}".rstrip(), act)
 
 
 @commands.command(epilog="Example: scaler runs rollback 20260301-020000-1f3c --cluster prod")
@@ -231,9 +172,9 @@ def rollback(
     Exit code 0: everything is rolled back. 2: some hosts are not. 9: none is.
     """
     with reporting("runs rollback", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        from scaler.app.change import Proposal
         from scaler.app.inventories import read_managed
         from scaler.app.runs import rollback as use_case
-        from scaler.app.session import read_cluster
         from scaler.cli.output import plan_view, runs_view
         from scaler.engine import history
 
@@ -241,24 +182,21 @@ def rollback(
             change_pools(report, managed, f"runs rollback {run}", partial(_plan_pool_rollback, name=run))
             return
 
-        def change() -> None:
-            known = read_cluster(cluster)
-            with on_hosts(report, known, f"runs rollback {run}", of_a_run=True) as session:
-                all_runs = _all_runs(report, session)
-                found = history.find(all_runs, run)
-                ready = use_case.prepare(session, found, all_runs, progress=report.say)
-                committer = check_inventory(report, session, ready.plan)
-                asks = not plan and bool(ready.rolled_back)
-                present(report, ready, partial(plan_view.show_rollback, ready, known, verbose=verbose), ask=asks)
-                outcome = None
-                if not plan:
-                    with observe(report, track_installer(session, ready.plan), committer) as observers:
-                        outcome = use_case.roll_back(session, ready, observers)
-                data = runs_view.rollback_data(ready, outcome)
-                show = partial(runs_view.show_rolled_back, outcome)
-                report.result(data, show, runs_view.rollback_error(found, history.History(all_runs), outcome))
+        def act(session: Session, all_runs: Sequence[history.Run]) -> None:
+            change, found = change_of(report), history.find(all_runs, run)
+            ready = use_case.prepare(session, found, all_runs, progress=report.say)
+            proposal = Proposal(
+                ready.plan,
+                partial(use_case.roll_back, session, ready),
+                needs_confirmation=bool(ready.rolled_back),
+                details=ready,
+                show=partial(plan_view.show_rollback, ready, session.cluster, verbose=verbose),
+            )
+            outcome = change.confirm_and_run(session, proposal, *change.check_inventory(session, ready.plan))
+            error = runs_view.rollback_error(found, history.History(all_runs), outcome)
+            report.result(runs_view.rollback_data(ready, outcome), partial(runs_view.show_rolled_back, outcome), error)
 
-        repeat_if_stale(report, change)
+        change_of(report).on_runs(cluster, f"runs rollback {run}", act)
 
 
 def _plan_pool_rollback(session: CloudSession, name: str) -> PoolPlan:
@@ -279,29 +217,25 @@ def abandon(run: Run, cluster: Cluster, plan: PlanOnly = False, yes: Yes = False
     Exit code 0: the run is given up. 3: it is not unfinished. 5: it would leave an etcd member behind.
     """
     with reporting("runs abandon", output, plan=plan, yes=yes) as report:
+        from scaler.app.change import Proposal
         from scaler.app.runs import abandon as use_case
-        from scaler.app.session import read_any
         from scaler.cli.output import runs_view
         from scaler.engine import history
-        from scaler.model.clouds import CloudCluster
 
-        def change() -> None:
-            known, doing = read_any(cluster), f"runs abandon {run}"
-            with (
-                in_cloud(report, known, doing, of_a_run=True)
-                if isinstance(known, CloudCluster)
-                else on_hosts(report, known, doing, of_a_run=True)
-            ) as session:
-                all_runs = _all_runs(report, session)
-                ready = use_case.prepare(session, history.find(all_runs, run), all_runs)
-                present(report, ready, partial(runs_view.show_abandonment, ready), ask=not plan)
-                with observe(report, None) as observers:
-                    outcome = None if plan else use_case.abandon(session, ready, observers)
+        def act(session: Runner, all_runs: Sequence[history.Run]) -> None:
+            ready = use_case.prepare(session, history.find(all_runs, run), all_runs)
+            proposal = Proposal(
+                ready.plan,
+                partial(use_case.abandon, session, ready),
+                details=ready,
+                show=partial(runs_view.show_abandonment, ready),
+            )
+            outcome = change_of(report).confirm_and_run(session, proposal)
             for warning in outcome.warnings if outcome else ():
                 report.warn(warning)
             report.result(runs_view.abandonment_data(ready, outcome), partial(runs_view.show_abandoned, ready, outcome))
 
-        repeat_if_stale(report, change)
+        change_of(report).on_runs(cluster, f"runs abandon {run}", act)
 
 
 @commands.command(epilog="Example: scaler runs prune --cluster prod --older-than 90d --keep 100")

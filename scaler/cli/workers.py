@@ -39,25 +39,14 @@ from scaler.cli.options import (
     host_by_address,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.rounds import perform_round
-from scaler.cli.run_change import (
-    carry_out,
-    change_hosts,
-    change_pools,
-    on_hosts,
-    perform,
-    read_inventory,
-    repeat_if_stale,
-)
-from scaler.errors import GuardError, InputError, LockedError, PartialError, PreflightError
+from scaler.cli.run_change import carry_out, change_hosts, change_of, change_pools
+from scaler.errors import InputError, PartialError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
-    from scaler.app.workers.scale import WorkerScaleOptions
-    from scaler.cli.output.report import Report
-    from scaler.engine.run import Outcome
-    from scaler.plan.plan import Plan
+    from scaler.app.session import Session
+    from scaler.model.inventory import Host
 
 
 _ADD_NODE = """Examples:
@@ -167,14 +156,16 @@ def add_node(
 
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
 
-        def change() -> None:
-            known = read_inventory(report, cluster)
-            chosen = use_case.choose(known, hosts, new)
-            with on_hosts(report, known, f"add-node {new.name if new else ' '.join(hosts)}") as session:
-                ready = use_case.prepare(session, chosen, keep_going=keep_going, progress=report.say)
-                carry_out(report, session, ready.plan, ready.refused)
+        def act(session: Session, chosen: Sequence[Host]) -> None:
+            ready = use_case.prepare(session, chosen, keep_going=keep_going, progress=report.say)
+            carry_out(report, session, ready.plan, ready.refused)
 
-        repeat_if_stale(report, change)
+        change_of(report).on_chosen_hosts(
+            cluster,
+            f"add-node {new.name if new else ' '.join(hosts)}",
+            lambda known: use_case.choose(known, hosts, new),
+            act,
+        )
 
 
 def remove_node(
@@ -313,6 +304,7 @@ def scale(
     with reporting("scale", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
         from scaler.app.workers import scale as use_case
+        from scaler.cli.output import outcome
         from scaler.cloud import scale as cloud_scale
 
         report.prepare = prepare_hosts
@@ -331,7 +323,9 @@ def scale(
             _refuse({**clouds, "--provider-picks": provider_picks}, f"{cluster} is a self-managed cluster")
             _require_one_size(pool, to, workers)
             how = use_case.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
-            _scale_hosts(report, cluster, pool or None, to or workers, how)
+            wanted, run = use_case.scale_workers(change_of(report), cluster, pool or None, to or workers, how)
+            show = partial(outcome.show_sizing, wanted, run, verbose=verbose)
+            report.result(outcome.sizing_data(wanted, run), show, None if plan else outcome.sizing_error(wanted, run))
             return
         _refuse(
             {"--workers": workers, "--partial": partially}, f"cluster {known.name} is of kind {known.settings.kind}"
@@ -363,36 +357,6 @@ def _require_one_size(pool: str, to: str, workers: str) -> None:
         )
 
 
-def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how: WorkerScaleOptions) -> None:
-    from scaler.app.workers import scale as use_case
-    from scaler.cli.output import outcome
-    from scaler.steps.power.standby import UNUSABLE
-
-    def change(size: str, how: WorkerScaleOptions, first: Plan | None = None) -> tuple[Plan, Outcome | None]:
-        with on_hosts(report, read_inventory(report, cluster), f"scale {pool or 'workers'} {size}") as session:
-            if first:
-                others = session.cluster.hosts().keys() - first.named_hosts
-                how = how._replace(failed={**dict.fromkeys(others, "not in the confirmed plan"), **how.failed})
-            wanted = use_case.prepare(session, pool, size, how, progress=report.say)
-            return wanted, perform_round(report, session, wanted, first)
-
-    wanted, run = repeat_if_stale(report, partial(change, size, how))
-    while run and (unusable := run.measures.get(UNUSABLE)):
-        report.say(f"replacing {', '.join(unusable)} from standby")
-        how = how._replace(partial=True, failed={**how.failed, **run.failed})
-        try:
-            more, later = repeat_if_stale(report, partial(change, f"+{len(unusable)}", how, wanted))
-        except (PreflightError, GuardError, LockedError) as e:
-            report.warn(f"{', '.join(unusable)} cannot be replaced: {e.message}")
-            break
-        if later is None:
-            break
-        wanted, run = use_case.combine(wanted, run, more, later)
-    error = None if report.plan_only else outcome.sizing_error(wanted, run)
-    show = partial(outcome.show_sizing, wanted, run, verbose=report.verbose)
-    report.result(outcome.sizing_data(wanted, run), show, error)
-
-
 def prefetch(
     cluster: Cluster,
     hosts: Annotated[
@@ -419,20 +383,19 @@ def prefetch(
         from scaler.app.workers import prefetch as use_case
         from scaler.cli.output import outcome as outcome_view
 
-        def change() -> None:
-            known = read_inventory(report, cluster)
-            chosen = use_case.choose(known, hosts, pool or None)
-            with on_hosts(report, known, " ".join(["prefetch", *hosts])) as session:
-                ready = use_case.prepare(session, chosen, progress=report.say)
-                run = perform(report, session, ready.plan)
-                error = None if plan else outcome_view.error(run, ready.refused)
-                if error is not None and ready.plan.present:
-                    # Some hosts have everything already.
-                    error = PartialError(error.message, hint=error.hint)
-                show = partial(outcome_view.show, run, verbose=verbose)
-                report.result(outcome_view.data(ready.plan, run, ready.refused), show, error)
+        def act(session: Session, chosen: Sequence[Host]) -> None:
+            ready = use_case.prepare(session, chosen, progress=report.say)
+            run = change_of(report).perform(session, ready.plan)
+            error = None if plan else outcome_view.error(run, ready.refused)
+            if error is not None and ready.plan.present:
+                # Some hosts have everything already.
+                error = PartialError(error.message, hint=error.hint)
+            show = partial(outcome_view.show, run, verbose=verbose)
+            report.result(outcome_view.data(ready.plan, run, ready.refused), show, error)
 
-        repeat_if_stale(report, change)
+        change_of(report).on_chosen_hosts(
+            cluster, " ".join(["prefetch", *hosts]), lambda known: use_case.choose(known, hosts, pool or None), act
+        )
 
 
 def register(app: typer.Typer) -> None:

@@ -11,7 +11,7 @@ from scaler.app.leaving_hosts import SilentHostError
 from scaler.app.workers import add as add_node
 from scaler.app.workers import remove as remove_node
 from scaler.engine.pod_evictions import read_workload
-from scaler.errors import InputError, PreflightError
+from scaler.errors import GuardError, InputError, LockedError, PreflightError
 from scaler.gateways import kube
 from scaler.model.summaries import host_list
 from scaler.plan import standby
@@ -25,6 +25,7 @@ from scaler.steps.power.standby import UNUSABLE
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
+    from scaler.app.change import Change
     from scaler.app.session import Session
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
@@ -44,6 +45,32 @@ class WorkerScaleOptions(NamedTuple):
     max_unavailable: int = 1
     partial_shrink: bool = False
     failed: Mapping[str, str] = {}
+
+
+def scale_workers(
+    change: Change, cluster: str, pool: str | None, size: str, how: WorkerScaleOptions
+) -> tuple[Plan, Outcome | None]:
+    """Scale to ``size``, and replace hosts that do not boot in further rounds; return all rounds as one run."""
+
+    def perform(session: Session) -> tuple[Plan, Outcome | None]:
+        others = session.cluster.hosts().keys() - change.first_plan.named_hosts if change.first_plan else ()
+        failed = {**dict.fromkeys(others, "not in the confirmed plan"), **how.failed}
+        plan = prepare(session, pool, size, how._replace(failed=failed), progress=change.command.say)
+        return plan, change.perform(session, plan)
+
+    plan, outcome = change.on_hosts(cluster, f"scale {pool or 'workers'} {size}", perform)
+    while outcome and (unusable := outcome.measures.get(UNUSABLE)):
+        change.command.say(f"replacing {', '.join(unusable)} from standby")
+        size, how = f"+{len(unusable)}", how._replace(partial=True, failed={**how.failed, **outcome.failed})
+        try:
+            more, later = change.on_hosts(cluster, f"scale {pool or 'workers'} {size}", perform)
+        except (PreflightError, GuardError, LockedError) as e:
+            change.command.warn(f"{', '.join(unusable)} cannot be replaced: {e.message}")
+            break
+        if later is None:
+            break
+        plan, outcome = combine(plan, outcome, more, later)
+    return plan, outcome
 
 
 def prepare(

@@ -1,0 +1,295 @@
+"""Lead a change from its plan to its result: lock, plan, check, confirm, run, commit; once or in rounds."""
+
+from __future__ import annotations
+
+import os
+import pwd
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+
+from scaler.app import session as sessions
+from scaler.app.installer import Tracker
+from scaler.app.runs import checkout
+from scaler.app.runs.commit import Committer
+from scaler.cloud import session as cloud_session
+from scaler.drivers import installer
+from scaler.engine import history, journal, lease, lock, pod_admission, same_cluster
+from scaler.errors import GuardError, InputError, ScalerError, StepError
+from scaler.gateways.clock import SystemClock, retry
+from scaler.model.clouds import CloudCluster
+from scaler.plan.plan import AnyPlan, Plan
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.drivers.installer.update import Update
+    from scaler.engine.events import Observer
+    from scaler.engine.run import Outcome
+    from scaler.engine.runner import Runner
+    from scaler.model.inventory import Cluster, Host
+
+T = TypeVar("T")
+# How many times in a row another run may change the cluster between planning and running.
+_ATTEMPTS = 5
+
+
+class Command(Protocol):
+    """The options of the running command, its messages, and the results that it reports even after an error."""
+
+    plan_only: bool
+    commit: bool
+    prepare: bool
+    allow_untested: bool
+    warnings: list[str]
+    confirmed_plan: object
+    installer: Update | None
+    committed: str
+    commit_error: ScalerError | None
+
+    def say(self, message: str) -> None:
+        """Report the progress."""
+
+    def warn(self, message: str) -> None:
+        """Report a warning."""
+
+
+class Proposal(NamedTuple):
+    """A checked plan, and the function that runs it, if there is anything to run or to record.
+
+    ``details`` is confirmed in place of a plan that has no steps of its own, like a rollback; ``show`` prints it.
+    ``update`` is the plan's effect on the installer that built the cluster.
+    """
+
+    plan: AnyPlan
+    run: Callable[[Sequence[Observer]], Outcome] | None
+    needs_confirmation: bool = True
+    details: object = None
+    show: Callable[[], None] | None = None
+    update: Update | None = None
+
+
+@dataclass
+class Change:
+    """The change that one command makes.
+
+    ``must_allow`` refuses a plan beyond the limits of a job. ``first_plan`` is set once that plan has run: later plans
+    need no confirmation, and may change only the hosts that it names.
+    """
+
+    command: Command
+    show: Callable[[Runner, Proposal], None]
+    confirm: Callable[[], None]
+    new_observer: Callable[[], Observer]
+    must_allow: Callable[[Runner, AnyPlan], None]
+    first_plan: Plan | None = None
+
+    def on_hosts(self, cluster: str, doing: str, act: Callable[[sessions.Session], T]) -> T:
+        """Lock a self-managed cluster and call ``act``; ``doing`` is the command that others see in the lock."""
+        return self.on_chosen_hosts(cluster, doing, lambda _: (), lambda session, _: act(session))
+
+    def on_chosen_hosts(
+        self,
+        cluster: str,
+        doing: str,
+        choose: Callable[[Cluster], Sequence[Host]],
+        act: Callable[[sessions.Session, Sequence[Host]], T],
+    ) -> T:
+        """Like ``on_hosts``, with hosts that are chosen from the inventory before anything is contacted."""
+
+        def attempt() -> T:
+            self.command.say(f"reading the inventory of {cluster}")
+            known = sessions.read_cluster(cluster)
+            chosen = choose(known)
+            return self._locked(known, doing, lambda session: act(session, chosen))
+
+        return self._repeat_if_stale(attempt)
+
+    def in_cloud(self, cluster: CloudCluster, doing: str, act: Callable[[cloud_session.CloudSession], T]) -> T:
+        """Lock a managed cluster and call ``act``."""
+        return self._repeat_if_stale(lambda: self._locked(cluster, doing, act))
+
+    def on_runs(self, cluster: str, doing: str, act: Callable[[Any, list[history.Run]], T]) -> T:
+        """Lock a cluster of any kind, and call ``act`` with its session and the runs of all machines."""
+        return self._repeat_if_stale(
+            lambda: self._locked(
+                sessions.read_any(cluster),
+                doing,
+                lambda session: act(session, read_runs(self.command, session)),
+                of_a_run=True,
+            )
+        )
+
+    def in_rounds(
+        self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Plan]], Plan]
+    ) -> tuple[list[tuple[Plan, Outcome | None]], ScalerError | None]:
+        """Perform plans until one is empty or fails; return the rounds, and the error that prevented a further one.
+
+        ``next_plan`` gets the earlier plans. A failed reboot is no end: ``next_plan`` decides what follows it.
+        """
+        rounds: list[tuple[Plan, Outcome | None]] = []
+
+        def perform_next(session: sessions.Session) -> tuple[Plan, Outcome | None]:
+            plan = next_plan(session, [earlier for earlier, _ in rounds])
+            if any(plan.steps == earlier.steps for earlier, _ in rounds):
+                raise StepError(f"{plan.hosts[-1].name}: the last run had no lasting effect", hint="scaler status")
+            return plan, self.perform(session, plan)
+
+        rounds.append(self.on_hosts(cluster, doing, perform_next))
+        try:
+            while (outcome := rounds[-1][1]) and (rounds[-1][0].reboot or not outcome.failed):
+                rounds.append(self.on_hosts(cluster, doing, perform_next))
+        except ScalerError as e:
+            return rounds, e
+        return rounds, None
+
+    def perform(self, session: Runner, plan: AnyPlan) -> Outcome | None:
+        """Check, confirm and run a new ``plan``; None if it is empty, or with --plan."""
+        if self.first_plan and (others := {host.name for host in plan.hosts} - self.first_plan.named_hosts):
+            raise GuardError(
+                f"not changed, since the confirmed plan did not name them: {', '.join(sorted(others))}",
+                hint="run the same command again",
+            )
+        self.must_allow(session, plan)
+        plan = plan.model_copy(update={"allow_untested": self.command.allow_untested})
+        tracker, committer = self.check_inventory(session, plan)
+        proposal = Proposal(plan, None if plan.empty else partial(session.run, plan), not plan.empty)
+        try:
+            session.check(plan)
+            proposal = proposal._replace(update=tracker.planned() if tracker and not plan.empty else None)
+        except InputError as e:
+            if not self.command.plan_only and not plan.empty:
+                raise
+            self.command.warn(e.message)
+        if self.command.plan_only and (warning := pod_admission.predict(session, plan)):
+            self.command.warn(warning)
+        return self.confirm_and_run(session, proposal, tracker, committer)
+
+    def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
+        """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
+        tracker, committer = self.check_inventory(session, plan)
+        proposal = Proposal(plan, partial(session.run, plan), not plan.empty)
+        try:
+            proposal = proposal._replace(update=tracker.planned() if tracker else None)
+        except InputError as e:
+            # No reason to leave a change incomplete: the lines are printed at the end.
+            self.command.warn(e.message)
+        return self.confirm_and_run(session, proposal, tracker, committer)
+
+    def check_inventory(self, session: Runner, plan: AnyPlan) -> tuple[Tracker | None, Committer | None]:
+        """Refuse an inventory that is out of date or cannot be committed; return the observers that record the run."""
+        same_cluster.must_match(session.cluster, plan)
+        if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
+            return None, None
+        checkout.must_be_current(session, plan)
+        committer = Committer(session.cluster, plan) if self.command.commit else None
+        for warning in committer.warnings() if committer else ():
+            self.command.warn(warning)
+        tool = installer.tool_of(session.cluster)
+        return Tracker(session, plan, tool) if tool else None, committer
+
+    def confirm_and_run(
+        self, session: Runner, proposal: Proposal, tracker: Tracker | None = None, committer: Committer | None = None
+    ) -> Outcome | None:
+        """Show, confirm and run ``proposal``; however the run ends, the inventories are updated and committed."""
+        command, subject = self.command, proposal.details or proposal.plan
+        if subject != command.confirmed_plan:
+            self.show(session, proposal)
+            if proposal.needs_confirmation and not command.plan_only and not self.first_plan:
+                _must_be_possible(proposal.plan)
+                self.confirm()
+                command.confirmed_plan = subject
+        if command.plan_only:
+            command.installer = update = proposal.update
+            command.warnings += [f"{update.name}: {update.text}"] if update else []
+            return None
+        observers: list[Observer] = [*(each for each in (tracker, committer) if each), self.new_observer()]
+        try:
+            outcome = proposal.run(observers) if proposal.run else None
+        finally:
+            self._record(tracker, committer)
+        if isinstance(proposal.plan, Plan):
+            self.first_plan = self.first_plan or proposal.plan
+        return outcome
+
+    def _record(self, tracker: Tracker | None, committer: Committer | None) -> None:
+        """Update the installer's inventory, then commit; the result has the installer's lines of all rounds."""
+        command = self.command
+        if update := tracker.finish() if tracker else None:
+            earlier = command.installer.lines if command.installer and self.first_plan else ()
+            command.installer = update.model_copy(update={"lines": earlier + update.lines})
+        try:
+            command.committed = (committer.commit() if committer else "") or command.committed
+        except ScalerError as e:
+            command.commit_error = e
+
+    def _repeat_if_stale(self, attempt: Callable[[], T]) -> T:
+        """Call ``attempt``, and again if another run changed the cluster between its planning and its run."""
+
+        def report_retry(_: int) -> float:
+            self.command.say("another run changed the cluster meanwhile: planning again")
+            return 0
+
+        return retry(
+            SystemClock(),
+            attempt,
+            when=lambda e: isinstance(e, lease.StalePlanError),
+            attempts=_ATTEMPTS,
+            pause=report_retry,
+        )
+
+    def _locked(
+        self, cluster: Cluster | CloudCluster, doing: str, act: Callable[[Any], T], *, of_a_run: bool = False
+    ) -> T:
+        """Hold the lock on this machine, connect, warn of other runs, and call ``act`` with the session."""
+        command = self.command
+        with lock.locked(cluster.name, f"{doing} --plan" if command.plan_only else doing), ExitStack() as stack:
+            if isinstance(cluster, CloudCluster):
+                session: sessions.Session | cloud_session.CloudSession = cloud_session.CloudSession(cluster)
+                # The last run may have left the rebalancing of zones suspended, although it is finished.
+                session.begin_planning(newest=1)
+            else:
+                session = stack.enter_context(sessions.changing(cluster))
+                stack.enter_context(checkout.explaining_refusals(session))
+                session.prepare = command.prepare
+                for warning in session.warnings:
+                    command.warn(warning)
+            if not of_a_run:
+                warn_of_unfinished(command, cluster.name)
+            if session.has_api:
+                _warn_of_unshared(command, session)
+            if other := session.other:
+                command.warn(f"another run is changing cluster {session.name}: {other.describe(session.clock.now())}")
+            return act(session)
+
+
+def read_runs(command: Command, session: Runner) -> list[history.Run]:
+    """Return the runs of all machines, and warn if some may be missing."""
+    runs = session.all_runs()
+    _warn_of_unshared(command, session)
+    return runs
+
+
+def warn_of_unfinished(command: Command, cluster: str) -> None:
+    """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
+    if incomplete := history.unfinished_warning(cluster):
+        command.say(f"warning: {incomplete}")
+
+
+def _warn_of_unshared(command: Command, session: Runner) -> None:
+    if session.shared and session.shared.warning and session.shared.warning not in command.warnings:
+        command.warn(session.shared.warning)
+
+
+def _must_be_possible(plan: AnyPlan) -> None:
+    """Raise InputError if this user can plan the change, but not run it: without a journal, or without ssh."""
+    journal.make_writable_dir(journal.state_dir())
+    try:
+        pwd.getpwuid(os.getuid())
+    except KeyError:
+        if isinstance(plan, Plan):
+            raise InputError(
+                f"ssh does not work for user {os.getuid()}, who has no entry in /etc/passwd",
+                hint="add the entry, or run scaler as another user",
+            ) from None
