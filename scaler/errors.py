@@ -96,6 +96,12 @@ class GuardError(ScalerError):
     kind = "guard"
 
 
+class PlanChangedError(GuardError):
+    """The plan does not have the digest of --expect; nothing was changed."""
+
+    kind = "plan-changed"
+
+
 class LockedError(ScalerError):
     """Another run is changing this cluster."""
 

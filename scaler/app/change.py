@@ -4,21 +4,24 @@ from __future__ import annotations
 
 import os
 import pwd
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
+from scaler import __version__
 from scaler.app import session as sessions
+from scaler.app.identities import read_identities
 from scaler.app.installer import Tracker
 from scaler.app.runs import checkout
 from scaler.app.runs.commit import Committer
 from scaler.cloud import session as cloud_session
 from scaler.drivers import installer
 from scaler.engine import history, journal, lease, lock, pod_admission, same_cluster
-from scaler.errors import GuardError, InputError, ScalerError, StepError
+from scaler.errors import GuardError, InputError, PlanChangedError, ScalerError, StepError
 from scaler.gateways.clock import SystemClock, retry
 from scaler.model.clouds import CloudCluster
+from scaler.plan.digest import digest_of
 from scaler.plan.plan import AnyPlan, Plan
 
 if TYPE_CHECKING:
@@ -39,10 +42,13 @@ class Command(Protocol):
     """The options of the running command, its messages, and the results that it reports even after an error."""
 
     plan_only: bool
+    expect: str | None
     commit: bool
     prepare: bool
     allow_untested: bool
     warnings: list[str]
+    digest: str
+    unexpected_plan: AnyPlan | None
     confirmed_plan: object
     installer: Update | None
     committed: str
@@ -58,14 +64,14 @@ class Command(Protocol):
 class Proposal(NamedTuple):
     """A checked plan, and the function that runs it, if there is anything to run or to record.
 
-    ``details`` is confirmed in place of a plan that has no steps of its own, like a rollback; ``show`` prints it.
+    ``actions`` counts in the digest of a plan that has no steps of its own, like a rollback; ``show`` prints that plan.
     ``update`` is the plan's effect on the installer that built the cluster.
     """
 
     plan: AnyPlan
     run: Callable[[Sequence[Observer]], Outcome] | None
     needs_confirmation: bool = True
-    details: object = None
+    actions: object = None
     show: Callable[[], None] | None = None
     update: Update | None = None
 
@@ -75,7 +81,8 @@ class Change:
     """The change that one command makes.
 
     ``must_allow`` refuses a plan beyond the limits of a job. ``first_plan`` is set once that plan has run: later plans
-    need no confirmation, and may change only the hosts that it names.
+    need no confirmation, and may change only the hosts that it names. ``later_options`` are the options of later
+    plans, which count in the digest of the first one.
     """
 
     command: Command
@@ -84,6 +91,7 @@ class Change:
     new_observer: Callable[[], Observer]
     must_allow: Callable[[Runner, AnyPlan], None]
     first_plan: Plan | None = None
+    later_options: object = None
 
     def on_hosts(self, cluster: str, doing: str, act: Callable[[sessions.Session], T]) -> T:
         """Lock a self-managed cluster and call ``act``; ``doing`` is the command that others see in the lock."""
@@ -122,13 +130,14 @@ class Change:
         )
 
     def in_rounds(
-        self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Plan]], Plan]
+        self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Plan]], Plan], options: object
     ) -> tuple[list[tuple[Plan, Outcome | None]], ScalerError | None]:
         """Perform plans until one is empty or fails; return the rounds, and the error that prevented a further one.
 
         ``next_plan`` gets the earlier plans. A failed reboot is no end: ``next_plan`` decides what follows it.
         """
         rounds: list[tuple[Plan, Outcome | None]] = []
+        self.later_options = options
 
         def perform_next(session: sessions.Session) -> tuple[Plan, Outcome | None]:
             plan = next_plan(session, [earlier for earlier, _ in rounds])
@@ -189,11 +198,30 @@ class Change:
         tool = installer.tool_of(session.cluster)
         return Tracker(session, plan, tool) if tool else None, committer
 
+    def check_digest(self, session: Runner, proposal: Proposal) -> None:
+        """Compute the digest of the first plan for --plan and --expect; show and refuse a plan that is not expected."""
+        command, plan = self.command, proposal.plan
+        if self.first_plan or not (command.plan_only or command.expect):
+            return
+        facts = read_identities(session, plan) | {"scaler": __version__, "actions": proposal.actions}
+        if isinstance(plan, Plan) and plan.candidates:
+            facts |= {"later options": self.later_options, "prepare": command.prepare}
+        command.digest = digest_of(session.cluster, plan, facts)
+        if command.expect and command.expect != command.digest:
+            command.unexpected_plan, command.confirmed_plan = plan, None
+            self.show(session, proposal)
+            raise PlanChangedError(
+                f"the plan for cluster {session.name} has the digest {command.digest}, not {command.expect}"
+                f"{'' if proposal.needs_confirmation else ', and has nothing to do'}; nothing was changed",
+                hint=f"review the new plan, then run the same command with --expect {command.digest}",
+            )
+
     def confirm_and_run(
         self, session: Runner, proposal: Proposal, tracker: Tracker | None = None, committer: Committer | None = None
     ) -> Outcome | None:
         """Show, confirm and run ``proposal``; however the run ends, the inventories are updated and committed."""
-        command, subject = self.command, proposal.details or proposal.plan
+        command, subject = self.command, (proposal.plan, proposal.actions) if proposal.actions else proposal.plan
+        self.check_digest(session, proposal)
         if subject != command.confirmed_plan:
             self.show(session, proposal)
             if proposal.needs_confirmation and not command.plan_only and not self.first_plan:
@@ -244,7 +272,7 @@ class Change:
     ) -> T:
         """Hold the lock on this machine, connect, warn of other runs, and call ``act`` with the session."""
         command = self.command
-        with lock.locked(cluster.name, f"{doing} --plan" if command.plan_only else doing), ExitStack() as stack:
+        with lock_for(command, cluster.name, doing), ExitStack() as stack:
             if isinstance(cluster, CloudCluster):
                 session: sessions.Session | cloud_session.CloudSession = cloud_session.CloudSession(cluster)
                 # The last run may have left the rebalancing of zones suspended, although it is finished.
@@ -262,6 +290,11 @@ class Change:
             if other := session.other:
                 command.warn(f"another run is changing cluster {session.name}: {other.describe(session.clock.now())}")
             return act(session)
+
+
+def lock_for(command: Command, cluster: str, doing: str) -> AbstractContextManager[None]:
+    """Return the cluster's lock on this machine; --plan blocks nobody, but is refused while a change holds the lock."""
+    return nullcontext() if command.plan_only and not lock.inspect(cluster) else lock.locked(cluster, doing)
 
 
 def read_runs(command: Command, session: Runner) -> list[history.Run]:

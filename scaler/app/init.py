@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
 from scaler.app import session as sessions
-from scaler.app.change import Change, Proposal, warn_of_unfinished
+from scaler.app.change import Change, Proposal, lock_for, warn_of_unfinished
 from scaler.app.inventory.networks import must_be_supported
 from scaler.drivers import cni
-from scaler.engine.lock import locked
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
@@ -55,7 +54,7 @@ def _check_router_id(session: Session, host: Host) -> None:
 
 def create(change: Change, cluster: Cluster, *, prompts: bool) -> tuple[Plan, Outcome | None]:
     """Plan and create ``cluster``. It has no Lease yet, so the hosts are checked again if the change ``prompts``."""
-    with locked(cluster.name, "init"), sessions.opened(cluster) as session:
+    with lock_for(change.command, cluster.name, "init"), sessions.opened(cluster) as session:
         session.prepare = change.command.prepare
         session.require_known_hosts()
         warn_of_unfinished(change.command, cluster.name)

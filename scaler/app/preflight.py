@@ -78,6 +78,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
             findings.append(Finding(check=result.kind, host=host.name, message=result.message, remedy=result.hint))
         else:
             probed[host.name] = result
+            session.machine_ids[host.name] = result.facts.machine_id
     seen, of_site = existing(), _site_routes(session, state, probed)
     digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
 

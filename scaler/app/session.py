@@ -62,6 +62,8 @@ class Session(Runner):
     stable_at: float = float("-inf")
     # The hosts that were checked for a plan.
     checked: set[str] = field(default_factory=set)
+    # The machine ID of each host that preflight has probed.
+    machine_ids: dict[str, str] = field(default_factory=dict)
     # A load balancer that is down for the plan is left out of the run too.
     balancers_down: dict[str, ScalerError] = field(default_factory=dict)
     routes: Routes = field(default_factory=Routes)

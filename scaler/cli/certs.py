@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes, command_group
+from scaler.cli.options import Cluster, Expect, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import change_of
 from scaler.errors import InputError
@@ -83,6 +83,7 @@ def renew(
         typer.Option("--allow-runtime-restart", help="Continue if a container runtime restarts too; pods can stop."),
     ] = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -97,7 +98,7 @@ def renew(
 
     Exit code 0: all that is due is renewed, or nothing is. 2: a certificate that ends soon had to be left.
     """
-    with reporting("certs renew", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("certs renew", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from datetime import timedelta
 
         from scaler.app.certs import renew as use_case
@@ -130,6 +131,7 @@ def renew(
 def approve_requests(
     cluster: Cluster,
     plan: PlanOnly = False,
+    expect: Expect = None,
     verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Name each request.")] = False,
     output: Format = Output.text,
 ) -> None:
@@ -138,13 +140,23 @@ def approve_requests(
     Kubernetes never approves them, and without a valid certificate kubectl logs and exec fail on a node. A request is
     approved only if it comes from a node of the inventory, and has exactly that node's name and address.
     """
-    with reporting("certs approve", output, verbose=verbose) as report:
+    with reporting("certs approve", output, plan=plan, expect=expect, verbose=verbose) as report:
         from scaler.app.certs import serving
+        from scaler.app.change import Proposal
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import requests_view
+        from scaler.plan.plan import AnyPlan
 
         with opened(read_cluster(cluster)) as session:
             report.say("reading the certificate requests")
-            found = serving.approve(session, plan_only=plan)
+
+            def check(found: serving.ServingRequests) -> None:
+                # The nodes count, not the names of their requests: a waiting kubelet sends new requests.
+                hosts = tuple(host for name, host in session.cluster.hosts().items() if name in found.matching)
+                wanted = AnyPlan(change=report.command, cluster=session.name, hosts=hosts, steps=())
+                show = partial(requests_view.show, found, plan_only=True, verbose=verbose)
+                change_of(report).check_digest(session, Proposal(wanted, None, bool(hosts), show=show))
+
+            found = serving.approve(session, plan_only=plan, check=check)
         show = partial(requests_view.show, found, plan_only=plan, verbose=verbose)
         report.result(requests_view.data(found, plan_only=plan), show)

@@ -18,6 +18,7 @@ from scaler.cli.options import (
     DaemonSets,
     Dead,
     EmptyDir,
+    Expect,
     Force,
     Format,
     Hosts,
@@ -97,6 +98,7 @@ def add_master(
     allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -113,7 +115,7 @@ def add_master(
     """
     from scaler.app.inventories import read_managed
 
-    with reporting("add-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("add-master", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         report.prepare = prepare_hosts
         report.allow_untested = allow_untested
         managed = read_managed(cluster)
@@ -154,6 +156,7 @@ def remove_master(
     allow_even: AllowEven = False,
     dead: Dead = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -168,7 +171,9 @@ def remove_master(
     """
     from scaler.app.control_plane import remove as use_case
 
-    with reporting("remove-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting(
+        "remove-master", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit
+    ) as report:
         drain = drain_of(
             timeout,
             force=force,
@@ -211,6 +216,7 @@ def replace_master(
     allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -226,7 +232,9 @@ def replace_master(
     from scaler.app.control_plane import replace as use_case
     from scaler.app.workers.add import choose
 
-    with reporting("replace-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting(
+        "replace-master", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit
+    ) as report:
         report.prepare = prepare_hosts
         report.allow_untested = allow_untested
         drain = drain_of(
@@ -256,6 +264,7 @@ def add_etcd(
     node_ip: NodeIp = "",
     allow_even: AllowEven = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -272,7 +281,7 @@ def add_etcd(
     from scaler.app.control_plane import add as use_case
     from scaler.app.workers.add import choose
 
-    with reporting("add-etcd", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("add-etcd", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
         change_of(report).on_chosen_hosts(
             cluster,
@@ -290,6 +299,7 @@ def remove_etcd(
     allow_even: AllowEven = False,
     dead: Dead = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -304,7 +314,7 @@ def remove_etcd(
     """
     from scaler.app.control_plane import remove as use_case
 
-    with reporting("remove-etcd", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("remove-etcd", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         change_hosts(
             report,
             cluster,
@@ -352,6 +362,7 @@ def init(
     cluster: Cluster,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -360,7 +371,7 @@ def init(
 
     Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
     """
-    with reporting("init", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("init", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.app import init as use_case
         from scaler.app.session import read_cluster
         from scaler.cli.output import outcome as outcome_view

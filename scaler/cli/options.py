@@ -20,6 +20,15 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.plan.plan import Drain
 
+
+def _parse_digest(text: str) -> str:
+    from scaler.plan.digest import LENGTH
+
+    if not re.fullmatch(f"[0-9a-f]{{{LENGTH}}}", digest := text.strip().lower()):
+        raise typer.BadParameter(f"must be the {LENGTH} hexadecimal digits that --plan prints.")
+    return digest
+
+
 Cluster = Annotated[
     str,
     typer.Option(
@@ -53,6 +62,12 @@ Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confir
 Verbose = Annotated[bool, typer.Option("--verbose", "-v", help="Show each step of the plan, and all progress.")]
 Commit = Annotated[bool, typer.Option("--commit", help="Commit the change of the inventory with git; no push.")]
 PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]
+Expect = Annotated[
+    str | None,
+    typer.Option(
+        metavar="DIGEST", parser=_parse_digest, help="Refuse unless the plan has this digest, which --plan prints."
+    ),
+]
 Prepare = Annotated[
     bool, typer.Option("--prepare", help="Turn swap off and install missing packages on new hosts, as the plan lists.")
 ]

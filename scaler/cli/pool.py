@@ -13,6 +13,7 @@ from scaler.cli.options import (
     Cluster,
     DaemonSets,
     EmptyDir,
+    Expect,
     Force,
     Format,
     KeepAutoscaler,
@@ -117,6 +118,7 @@ def create(
     verify: Verify = False,
     allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -125,7 +127,7 @@ def create(
 
     The command waits until its machines run and their nodes are Ready.
     """
-    with reporting("pool create", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("pool create", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
         report.allow_untested = allow_untested
@@ -163,6 +165,7 @@ def replace(
     ignore_daemonsets: DaemonSets = True,
     allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -176,7 +179,7 @@ def replace(
     Exit code 0: done. 4: a pod needs a drain option or would not run on the new nodes, nothing was changed. 9: a node
     could not be drained. 13 to 21: errors of the cloud.
     """
-    with reporting("pool replace", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("pool replace", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.cloud.pools import spec_of
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions
@@ -249,6 +252,7 @@ def delete(
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -257,7 +261,7 @@ def delete(
 
     All its nodes are cordoned and drained first.
     """
-    with reporting("pool delete", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("pool delete", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
         known = require_managed(cluster)
@@ -287,6 +291,7 @@ def autoscale(
         bool, typer.Option("--off", help="Disable autoscaling for the pool; many clouds forget its limits then.")
     ] = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -295,7 +300,7 @@ def autoscale(
 
     Limits that would change the size now are refused.
     """
-    with reporting("pool autoscale", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("pool autoscale", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
         change_pools(

@@ -14,6 +14,7 @@ from scaler.cli.options import (
     Cluster,
     Commit,
     EmptyDir,
+    Expect,
     Force,
     Format,
     PlanOnly,
@@ -68,6 +69,7 @@ def reboot(
     allow_pending: AllowPending = False,
     allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -80,7 +82,7 @@ def reboot(
     Exit code 0: all are rebooted. 2: some are. 4: a host is unhealthy, or a pod needs a drain option. 5: the API or
     etcd's quorum would be lost. 9: the first host failed.
     """
-    with reporting("reboot", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("reboot", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.app.reboot import checks, rolling
         from scaler.model.durations import of_option
         from scaler.plan.plan import Reboots
@@ -116,6 +118,7 @@ def repair(
     allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -129,7 +132,7 @@ def repair(
     Exit code 0: nothing is left to repair now. 2: some are repaired. 4: a worker needs an operator. 5: too many
     workers are NotReady. 9: a replacement failed.
     """
-    with reporting("repair", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("repair", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.reboot import repair as use_case
         from scaler.jobs import limits
         from scaler.model.durations import of_option
@@ -142,7 +145,7 @@ def repair(
             pool or None, of_option("--after", after), max_unhealthy, of_option("--boot-timeout", boot_timeout), drain
         )
         prepare = partial(use_case.next_plan, how=how, must_allow=limits.must_allow, progress=report.say)
-        change_in_rounds(report, cluster, "repair", prepare)
+        change_in_rounds(report, cluster, "repair", prepare, how._asdict())
 
 
 def register(app: typer.Typer) -> None:

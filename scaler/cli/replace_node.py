@@ -16,6 +16,7 @@ from scaler.cli.options import (
     DaemonSets,
     Dead,
     EmptyDir,
+    Expect,
     Force,
     Format,
     KeepAutoscaler,
@@ -77,6 +78,7 @@ def replace_node(
     allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -89,7 +91,7 @@ def replace_node(
     Exit code 0: done. 2: the new node joined, the old one stays. 4: a check failed, nothing was changed. 9: a step
     failed. 13 to 21: errors of the cloud.
     """
-    with reporting("replace-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("replace-node", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions
@@ -118,7 +120,7 @@ def replace_node(
             request = replace.WorkerReplacement(old, new, drain, dead, keys, all_taints=True)
             if outdated:
                 prepare = partial(replace.next_outdated, pool=pool or None, request=request, progress=report.say)
-                change_in_rounds(report, cluster, "replace-node --outdated", prepare)
+                change_in_rounds(report, cluster, "replace-node --outdated", prepare, request._asdict())
                 return
             change_hosts(
                 report, cluster, f"replace-node {old}", lambda s: replace.prepare(s, request, progress=report.say)

@@ -64,12 +64,12 @@ def change_pools(report: Report, known: CloudCluster, doing: str, prepare: Calla
 
 
 def change_in_rounds(
-    report: Report, cluster: str, doing: str, prepare: Callable[[Session, Sequence[Plan]], Plan]
+    report: Report, cluster: str, doing: str, prepare: Callable[[Session, Sequence[Plan]], Plan], options: object
 ) -> None:
-    """Carry out the plans of ``prepare`` one after the other, and report all runs as one result."""
+    """Carry out the plans of ``prepare``, which plans with ``options``, and report all runs as one result."""
     from scaler.cli.output import outcome
 
-    rounds, error = change_of(report).in_rounds(cluster, doing, prepare)
+    rounds, error = change_of(report).in_rounds(cluster, doing, prepare, options)
     error = error or outcome.error(rounds[-1][1], {})
     results = [outcome.data(plan, run, {}) for plan, run in rounds if run] or [outcome.data(*rounds[0], {})]
     data: dict[str, Any] = {**results[-1], "changed": any(each["changed"] for each in results)}

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import AllowUntested, Cluster, Commit, Format, PlanOnly, Verbose, Yes, command_group
+from scaler.cli.options import AllowUntested, Cluster, Commit, Expect, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import change_of, change_pools, confirm
 from scaler.errors import InputError
@@ -117,6 +117,7 @@ def resume(
     ] = "",
     allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -127,7 +128,7 @@ def resume(
     Read the cluster's state, plan what is missing, and do that as a new run. The exit codes are those of the
     original command.
     """
-    with reporting("runs resume", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("runs resume", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.runs import resume as use_case
         from scaler.app.session import Session
         from scaler.cli.output import outcome, pool_outcome
@@ -159,6 +160,7 @@ def rollback(
     run: Run,
     cluster: Cluster,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -171,7 +173,9 @@ def rollback(
 
     Exit code 0: everything is rolled back. 2: some hosts are not. 9: none is.
     """
-    with reporting("runs rollback", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting(
+        "runs rollback", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit
+    ) as report:
         from scaler.app.change import Proposal
         from scaler.app.inventories import read_managed
         from scaler.app.runs import rollback as use_case
@@ -189,7 +193,7 @@ def rollback(
                 ready.plan,
                 partial(use_case.roll_back, session, ready),
                 needs_confirmation=bool(ready.rolled_back),
-                details=ready,
+                actions={"undo": ready.begun, "keep": set(ready.keeps)},
                 show=partial(plan_view.show_rollback, ready, session.cluster, verbose=verbose),
             )
             outcome = change.confirm_and_run(session, proposal, *change.check_inventory(session, ready.plan))
@@ -208,7 +212,14 @@ def _plan_pool_rollback(session: CloudSession, name: str) -> PoolPlan:
 
 
 @commands.command(epilog="Example: scaler runs abandon 20260301-020000-1f3c --cluster prod")
-def abandon(run: Run, cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: Format = Output.text) -> None:
+def abandon(
+    run: Run,
+    cluster: Cluster,
+    plan: PlanOnly = False,
+    expect: Expect = None,
+    yes: Yes = False,
+    output: Format = Output.text,
+) -> None:
     """Give up a run that can be neither finished nor rolled back.
 
     Its hosts stay as they are, and the plan says what each one still needs. The run is no longer unfinished, for all
@@ -216,7 +227,7 @@ def abandon(run: Run, cluster: Cluster, plan: PlanOnly = False, yes: Yes = False
 
     Exit code 0: the run is given up. 3: it is not unfinished. 5: it would leave an etcd member behind.
     """
-    with reporting("runs abandon", output, plan=plan, yes=yes) as report:
+    with reporting("runs abandon", output, plan=plan, expect=expect, yes=yes) as report:
         from scaler.app.change import Proposal
         from scaler.app.runs import abandon as use_case
         from scaler.cli.output import runs_view
@@ -227,7 +238,7 @@ def abandon(run: Run, cluster: Cluster, plan: PlanOnly = False, yes: Yes = False
             proposal = Proposal(
                 ready.plan,
                 partial(use_case.abandon, session, ready),
-                details=ready,
+                actions={"hosts": set(ready.later), "cordoned": ready.cordoned},
                 show=partial(runs_view.show_abandonment, ready),
             )
             outcome = change_of(report).confirm_and_run(session, proposal)

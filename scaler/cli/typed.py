@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 WORDS = "scaler.words"
 _ABSOLUTE = {"--size", "--min", "--max"}
 # Options that say which machines change, or how many.
-_TARGETS = {*_ABSOLUTE, "--pool", "--to", "--workers", "--count"}
+_TARGETS = {*_ABSOLUTE, "--pool", "--to", "--workers", "--count", "--expect"}
 
 
 def check(ctx: Context) -> Iterator[str]:

@@ -17,6 +17,7 @@ from scaler.cli.options import (
     Commit,
     DaemonSets,
     EmptyDir,
+    Expect,
     Force,
     Format,
     Hosts,
@@ -110,6 +111,7 @@ def add_node(
     allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -122,7 +124,7 @@ def add_node(
 
     Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
     """
-    with reporting("add-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("add-node", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
 
         report.prepare = prepare_hosts
@@ -188,6 +190,7 @@ def remove_node(
     ] = False,
     autoscaler: Autoscaler = None,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -202,7 +205,7 @@ def remove_node(
     """
     from scaler.app.inventories import read_managed
 
-    with reporting("remove-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("remove-node", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         drain = drain_of(
             timeout,
             force=force,
@@ -287,6 +290,7 @@ def scale(
     allow_untested: AllowUntested = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     commit: Commit = False,
     verbose: Verbose = False,
@@ -301,7 +305,7 @@ def scale(
     Exit code 0: done. 2: some nodes arrived or left, or some failed their tests. 4: too few hosts pass preflight, or
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
-    with reporting("scale", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+    with reporting("scale", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
         from scaler.app.workers import scale as use_case
         from scaler.cli.output import outcome
@@ -369,6 +373,7 @@ def prefetch(
     ] = [],  # noqa: B006 - never changed
     pool: Annotated[str, typer.Option(help="Only hosts of this pool.", autocompletion=names.pools)] = "",
     plan: PlanOnly = False,
+    expect: Expect = None,
     yes: Yes = False,
     verbose: Verbose = False,
     output: Format = Output.text,
@@ -379,7 +384,7 @@ def prefetch(
 
     Exit code 0: all hosts have them. 2: some do. 4: no host could be reached.
     """
-    with reporting("prefetch", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("prefetch", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.app.workers import prefetch as use_case
         from scaler.cli.output import outcome as outcome_view
 

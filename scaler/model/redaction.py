@@ -12,7 +12,7 @@ HIDDEN = "***"
 # A shorter value would hide ordinary words.
 _SHORTEST = 6
 _WORDS = r"pass(?:word|wd|phrase|\b)|secret|token|credential|signature|(?:api|access|private)[-_]?key|key-data"
-_SECRET_NAME = re.compile(_WORDS, re.IGNORECASE)
+SECRET_NAME = re.compile(_WORDS, re.IGNORECASE)
 _LOGIN = r"://[^\s/:@]{0,200}:"
 # The group is what stays of a match.
 _SECRETS = re.compile(
@@ -51,5 +51,5 @@ def secrets_in(value: object, name: str = "") -> Iterator[str]:
     elif isinstance(value, str):
         variable, _, assigned = value.strip("\"'").partition("=")
         found = re.findall(rf"{_LOGIN}(\S{{1,500}})@", value)
-        found += [text for key, text in ((name, value), (variable, assigned)) if _SECRET_NAME.search(key)]
+        found += [text for key, text in ((name, value), (variable, assigned)) if SECRET_NAME.search(key)]
         yield from (text for text in found if len(text) >= _SHORTEST and not text.startswith("/"))

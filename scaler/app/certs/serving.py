@@ -8,6 +8,8 @@ from scaler.gateways import kube
 from scaler.pki.approval import SERVING_SIGNER, waiting
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from scaler.app.session import Session
 
 
@@ -18,8 +20,10 @@ class ServingRequests(NamedTuple):
     refused: dict[str, str]
 
 
-def approve(session: Session, *, plan_only: bool) -> ServingRequests:
-    """Approve the newest matching request of each node of the inventory, unless ``plan_only``."""
+def approve(
+    session: Session, *, plan_only: bool, check: Callable[[ServingRequests], None] = lambda _: None
+) -> ServingRequests:
+    """Approve the newest matching request of each inventory node, unless ``plan_only`` or ``check`` raises."""
     api, cluster, found = session.kube, session.cluster, ServingRequests({}, {})
     members = {host.name: host for host in (*cluster.masters, *cluster.workers)}
     pending = [csr for csr in kube.csrs(api) if csr.pending and csr.spec.signer == SERVING_SIGNER]
@@ -29,6 +33,7 @@ def approve(session: Session, *, plan_only: bool) -> ServingRequests:
             found.refused[name] = f"its request {each.request} is not approved: {why}"
         else:
             found.matching[name] = each.request
+    check(found)
     if not plan_only:
         api.approve(found.matching.values())
     return found

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from scaler.drivers.installer.update import Update
+    from scaler.plan.plan import AnyPlan
 
 SCHEMA = "scaler/v1"
 _NOT_WRITABLE = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOSPC, errno.EDQUOT}
@@ -52,12 +53,15 @@ class Report:
         output: Output,
         *,
         plan: bool = False,
+        expect: str | None = None,
         yes: bool = False,
         verbose: bool = False,
         commit: bool = False,
     ) -> None:
         self.command, self.output = command, output
         self.plan_only, self.yes, self.verbose, self.commit = plan, yes, verbose, commit
+        self.expect, self.digest = expect, ""
+        self.unexpected_plan: AnyPlan | None = None
         self.allow_untested = False
         self.pipe_closed = False
         self.prepare = False
@@ -118,14 +122,14 @@ class Report:
         error = error or self.commit_error
         if error:
             error.hint = hints.for_relative_size(error.hint, self.confirmed_plan)
+            if self.expect and data.get("run"):
+                error.hint += (
+                    "\nthe rest of the change may have another digest: get it with --plan in place of --expect"
+                )
         if self.output is Output.text:
             try:
                 show()
-                if self.committed:
-                    typer.echo(f"committed the inventory as {self.committed[:12]}; to share it: git push")
-                for name, why in self._later().items():
-                    # Not wrapped, so that its lines can be copied.
-                    typer.secho(f"later: {name}: {hints.for_cluster(why)}", fg="yellow")
+                self._print_ending()
                 sys.stdout.flush()
             except (BrokenPipeError, SystemExit):
                 # rich ends the program when the pipe is closed.
@@ -143,6 +147,10 @@ class Report:
 
     def envelope(self, data: dict[str, Any], error: ScalerError | None) -> dict[str, Any]:
         """Return the envelope for programs."""
+        if self.unexpected_plan:
+            data = {"plan": self.unexpected_plan.to_json(), "changed": False}
+        if self.digest and data:
+            data = {**data, "digest": self.digest}
         if "warnings" in data or (data and self.warnings):
             data = {**data, "warnings": [*self.warnings, *data.get("warnings", ())]}
         if self.commit:
@@ -160,6 +168,15 @@ class Report:
         if error is not None:
             envelope["error"] = {"kind": error.kind, "message": error.message, "hint": error.hint}
         return {key: hints.in_data(value, key=key) for key, value in envelope.items()}
+
+    def _print_ending(self) -> None:
+        if self.digest and (self.plan_only or self.unexpected_plan):
+            typer.echo(f"digest: {self.digest}")
+        if self.committed:
+            typer.echo(f"committed the inventory as {self.committed[:12]}; to share it: git push")
+        for name, why in self._later().items():
+            # Not wrapped, so that its lines can be copied.
+            typer.secho(f"later: {name}: {hints.for_cluster(why)}", fg="yellow")
 
     def _later(self) -> dict[str, str]:
         update = self.installer
@@ -179,10 +196,17 @@ class Report:
 
 @contextmanager
 def reporting(
-    command: str, output: Output, *, plan: bool = False, yes: bool = False, verbose: bool = False, commit: bool = False
+    command: str,
+    output: Output,
+    *,
+    plan: bool = False,
+    expect: str | None = None,
+    yes: bool = False,
+    verbose: bool = False,
+    commit: bool = False,
 ) -> Iterator[Report]:
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
-    report = Report(command, output, plan=plan, yes=yes, verbose=verbose, commit=commit)
+    report = Report(command, output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit)
     try:
         if context := get_current_context(silent=True):
             for warning in (*typed.check(context), *unused_options.warnings(command, context)):

@@ -98,7 +98,8 @@ def test_each_option_is_used_or_gets_a_warning_or_is_refused(cluster: str, kind:
     words = line.split()
     params: Any = (COMMANDS.get(" ".join(words[:2])) or COMMANDS[words[0]]).params
     options = {each.opts[0]: each for each in params if each.opts[0].startswith("--")}
-    assert options.keys() == {*used, *unused, *refused, "--cluster", "--plan", "--yes", "--verbose", "--output"}
+    common = {"--cluster", "--plan", "--expect", "--yes", "--verbose", "--output"}
+    assert options.keys() == {*used, *unused, *refused, *common}
 
     def run(*names: str) -> Any:
         given = [name if options[name].is_flag else f"{name}={VALUES.get(name, 1)}" for name in names]
