@@ -16,7 +16,6 @@ from scaler.steps.context import Failures, NoUndo, RunContext, Step
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Sequence
-    from datetime import datetime
     from pathlib import Path
 
     from scaler.gateways.ansible.playbooks import HostRun, Playbooks
@@ -26,7 +25,6 @@ if TYPE_CHECKING:
     from scaler.install.installer import Installer
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
-    from scaler.pki.renewal import Signer
     from scaler.plan.plan import Plan
     from scaler.preflight import Finding
 
@@ -41,11 +39,9 @@ class StepContext(RunContext):
     """Provide everything that a step on hosts may use.
 
     ``masters`` are the masters whose API server is in service: first in the inventory's order, then new ones as they
-    join. ``stable_at`` is when etcd was last found to be stable (monotonic, seconds). ``own_members`` are the IDs of
-    the etcd members that runs of scaler added, ``requested_peer_urls`` the peer URLs of the members that this run adds.
+    join. ``own_members`` are the IDs of the etcd members that runs of scaler added.
     ``answered`` are the hosts that responded in this run: if the connection to one of them is lost, scaler waits for
-    it. ``ssh`` does so itself and repeats the command, so use it only for commands that may run twice. ``stopped`` are
-    the units that this run stopped, by host. ``two_voters_at`` is when this run left etcd with two voting members.
+    it. ``ssh`` does so itself and repeats the command, so use it only for commands that may run twice.
     """
 
     cluster: Cluster
@@ -58,30 +54,11 @@ class StepContext(RunContext):
     snapshots: Path
     etcd: Etcd
     masters: list[Host]
-    pod_cidrs: dict[str, str] = field(default_factory=dict)
-    # The IPv6 addresses that the plan does not have, by host.
-    addresses6: dict[str, str] = field(default_factory=dict)
-    tokens: dict[str, str] = field(default_factory=dict)
-    # By host: a file that is locked while its binaries are sent ahead.
-    sending: dict[str, str] = field(default_factory=dict)
-    # When each Node was first seen to be Ready (monotonic, seconds), and the time of that transition.
-    ready_since: dict[str, tuple[float, datetime | None]] = field(default_factory=dict)
     own_members: set[int] = field(default_factory=set)
-    requested_peer_urls: set[str] = field(default_factory=set)
-    stopped: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    stable_at: float = float("-inf")
-    two_voters_at: float | None = None
-    etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    # For a renewal of certificates, once a step needs it.
-    signer: Signer | None = None
-    initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
     # The load balancers that this command leaves out, with the cause.
     balancers_down: dict[str, ScalerError] = field(default_factory=dict)
-    # For hosts that reboot: the boot ID before that.
-    boot_ids: dict[str, str] = field(default_factory=dict)
-    # The hosts that this run powered on, and the checks that they could not get before it.
-    powered_on: set[str] = field(default_factory=set)
+    # Runs the session's preflight on hosts that were powered off during planning.
     preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
     # By host: the preflight checks that asked for a preparation.
     rechecks: dict[str, Callable[[], Sequence[Finding]]] = field(default_factory=dict)
@@ -111,14 +88,6 @@ class StepContext(RunContext):
         super().finish()
         for name, advice in repair.balancer_advice(self.plan, self.cluster, self.balancers_down).items():
             self.postpone(name, advice)
-
-    def recall(self, fact: dict[str, Any]) -> None:
-        """Restore what a step of an earlier run recorded: its learners and bootstrap tokens."""
-        if fact.get("peer_url"):
-            self.requested_peer_urls.add(fact["peer_url"])
-        if isinstance(name := fact.get("powered_on"), str):
-            self.powered_on.add(name)
-        self.tokens.update(fact.get("tokens", {}))
 
     def clock_difference(self) -> float:
         """Return the minimum clock difference, in seconds, between this machine and the first host that responds."""

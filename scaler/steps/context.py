@@ -6,9 +6,10 @@ Importing this module loads no client to hosts.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from threading import RLock
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from scaler.errors import ScalerError, StepError
+from scaler.errors import StepError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -17,9 +18,9 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Subject
     from scaler.model.roster import Roster
+    from scaler.model.run_state import RunState, T
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import AnyPlan
-    from scaler.steps.drain.evicted import EvictedWorkloads
 
 Failures = dict[str, str]
 """Map each host on which a step failed to the reason; the step succeeded on all other hosts."""
@@ -38,6 +39,8 @@ class RunContext:
     longer change the cluster. ``earlier`` are the runs that this run resumes, by host: it owns what they started.
     A step of a plan without the API calls ``take_lease`` once it has brought the API back. ``untested`` has the
     smoke tests that could not run, by node; the outcome has them under ``later``.
+
+    The working state of a step is no field of a context: the step declares a ``RunState``.
     """
 
     run: str
@@ -53,15 +56,21 @@ class RunContext:
     later: dict[str, str] = field(default_factory=dict)
     untested: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
-    _evicted: EvictedWorkloads | None = None
+    earlier_facts: list[dict[str, Any]] = field(default_factory=list)
+    _state: dict[RunState[Any], Any] = field(default_factory=dict)
+    _state_lock: RLock = field(default_factory=RLock)
 
-    @property
-    def evicted(self) -> EvictedWorkloads:
-        """Return the workloads that the drains of this change have evicted; the first call reads the plan's Nodes."""
-        from scaler.steps.drain.evicted import EvictedWorkloads  # noqa: PLC0415 - only drains need it
+    def __getitem__(self, key: RunState[T]) -> T:
+        """Return this run's value for ``key``; all threads, and all copies of the context, get the same value."""
+        with self._state_lock:
+            if key not in self._state:
+                self._state[key] = key.create(self)
+            return cast("T", self._state[key])
 
-        self._evicted = self._evicted or EvictedWorkloads(self.kube, self.plan)
-        return self._evicted
+    def __setitem__(self, key: RunState[T], value: T) -> None:
+        """Replace this run's value for ``key``."""
+        with self._state_lock:
+            self._state[key] = value
 
     def warn(self, message: str) -> None:
         """Report an error that does not stop the run and that the operator should repair."""
@@ -90,19 +99,17 @@ class RunContext:
         return 0.0
 
     def finish(self) -> None:
-        """Restore what steps changed only for the run, and report pods that are down; called however the run ends."""
-        try:
-            for name, message in self._evicted.still_down() if self._evicted else ():
-                self.postpone(name, message)
-        except ScalerError as e:
-            self.warnings.append(f"whether the evicted pods run again was not checked: {e.message}")
+        """Finish the working state of the steps, newest first; called however the run ends."""
+        for key in reversed([*self._state]):
+            key.finish(self)
 
     def roster(self) -> Roster | None:
         """Return the cluster's members as they are now; None if it has no inventory of hosts."""
         return None
 
     def recall(self, fact: dict[str, Any]) -> None:
-        """Restore what a step of an earlier run recorded."""
+        """Keep a fact of an earlier run; call this before any step creates its state from ``earlier_facts``."""
+        self.earlier_facts.append(fact)
 
     @property
     def api_version(self) -> str:

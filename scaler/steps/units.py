@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.install.installer import node_installer
 from scaler.model.logs import before_restart, cause
+from scaler.model.run_state import RunState
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
@@ -36,6 +37,8 @@ for unit in "$@"; do
   systemctl enable --now "$unit" || exit 1
 done
 """
+# The units that this run stopped, by host.
+STOPPED_UNITS = RunState[dict[str, tuple[str, ...]]](lambda _: {})
 
 
 def active_units(context: StepContext, host: Host, *units: str) -> list[str]:
@@ -45,10 +48,13 @@ def active_units(context: StepContext, host: Host, *units: str) -> list[str]:
 
 
 def stop(context: StepContext, host: Host, *units: str) -> None:
-    """Stop and disable ``units`` in this order; record in ``context.stopped`` which of them ran or were enabled."""
+    """Stop and disable ``units`` in this order; record in ``STOPPED_UNITS`` which of them ran or were enabled."""
     # A unit that is stopped a second time was recorded the first time.
-    known = context.stopped.get(host.name, ())
-    context.stopped[host.name] = (*known, *(unit for unit in active_units(context, host, *units) if unit not in known))
+    known = context[STOPPED_UNITS].get(host.name, ())
+    context[STOPPED_UNITS][host.name] = (
+        *known,
+        *(unit for unit in active_units(context, host, *units) if unit not in known),
+    )
     result = context.ssh.run(host, ["sh", "-c", STOP, "stop", *units], timeout=SECONDS)
     if result.status != 0:
         raise StepError(f"{host.name}: {', '.join(units)} cannot be stopped: {result.err.strip()}")

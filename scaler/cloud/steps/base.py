@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, TypedDict, TypeVar
 
-from scaler.cloud import rebalancing
 from scaler.cloud.machines import counted
-from scaler.cloud.providers import Rebalancing
 from scaler.cloud.retry import error_of, is_temporary, with_jitter
 from scaler.errors import AmbiguousError, CloudError, ConflictError, ScalerError, StillGoingError
 from scaler.gateways.clock import retry
@@ -24,7 +22,6 @@ if TYPE_CHECKING:
     from scaler.cloud.providers import Cloud
     from scaler.model.clouds import CloudCluster
     from scaler.model.pools import Instance, Pool, PoolError
-    from scaler.model.state import Node
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.pool_plan import PoolPlan
 
@@ -34,13 +31,7 @@ T = TypeVar("T")
 
 @dataclass(kw_only=True)
 class CloudContext(RunContext):
-    """Everything a step in a cloud may use; it polls every ``poll_seconds``, for at most ``wait_seconds``.
-
-    ``operation`` is the last change of a size, None before there is one, and ``progress`` its result: what the cloud
-    gave up on, and why. ``failed_nodes`` are the Nodes that failed the smoke tests. ``terminating`` are the Nodes whose
-    machines the cloud was requested to terminate, or may have been: they are not uncordoned. ``suspended`` are the
-    groups in which this run, or an earlier one, may have suspended zone rebalancing.
-    """
+    """Everything a step in a cloud may use; it polls every ``poll_seconds``, for at most ``wait_seconds``."""
 
     cluster: CloudCluster
     plan: PoolPlan
@@ -48,32 +39,6 @@ class CloudContext(RunContext):
     poll_seconds: float
     wait_seconds: float
     version: str
-    operation: Operation | None = None
-    progress: Progress = field(default_factory=lambda: Progress(state="done"))
-    failed_nodes: list[Node] = field(default_factory=list)
-    terminating: set[str] = field(default_factory=set)
-    suspended: list[str] = field(default_factory=list)
-
-    def note_suspended(self, groups: Iterable[str]) -> None:
-        """Write to the journal in which ``groups`` the next run must resume rebalancing if this one is killed."""
-        names = list(dict.fromkeys(groups))
-        self.note({rebalancing.FACT: names})
-        self.suspended = names
-
-    def finish(self) -> None:
-        """Resume zone rebalancing; if that fails, warn and leave it to the next run."""
-        super().finish()
-        if not (self.suspended and isinstance(self.cloud, Rebalancing)):
-            return
-        left = []
-        for group in self.suspended:
-            try:
-                self.cloud.set_rebalancing(group, on=True)
-            except ScalerError as e:
-                left.append(group)
-                command = self.cloud.resume_command(group)
-                self.warn(f"zone rebalancing of {group} stays suspended: {e.message}; resume it: {command}")
-        self.note_suspended(left)
 
     @property
     def api_version(self) -> str:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 from scaler.cloud.machines import nodes_of, prepaid_warnings
 from scaler.cloud.steps import base
 from scaler.cloud.steps.discard import drain_new_nodes
+from scaler.cloud.steps.remove_instances import TERMINATING
+from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
 from scaler.gateways import kube
 from scaler.model.pools import Autoscaling, Operation
@@ -53,7 +55,7 @@ class PoolCreated(NoUndo):
             base.note_intent(context, f"create {name}")
             operation = base.write_once(context, lambda: context.cloud.create_like(like, spec), started, resend=False)
         progress = base.wait_for_end(context, operation, f"pool {name}")
-        context.operation, context.progress = operation, progress
+        context[SIZE_OPERATION], context[SIZE_PROGRESS] = operation, progress
         if progress.state == "failed":
             base.must_succeed(progress, operation, f"pool {name}")
         return {}
@@ -94,9 +96,9 @@ class PoolDeleted:
         try:
             operation = started() or base.write_once(context, lambda: context.cloud.delete(pool), started, resend=True)
         except AmbiguousError:
-            context.terminating |= {host.name for host in hosts}
+            context[TERMINATING] |= {host.name for host in hosts}
             raise
-        context.terminating |= {host.name for host in hosts}
+        context[TERMINATING] |= {host.name for host in hosts}
         for warning in warnings:
             context.warn(warning)
         base.wait_for_success(context, operation, what)
@@ -107,7 +109,7 @@ class PoolDeleted:
 
         Raises StepError if the Node's machine is being terminated, or may be.
         """
-        if host.name in context.terminating:
+        if host.name in context[TERMINATING]:
             raise StepError("the deletion of its pool was requested and may be in progress")
 
 

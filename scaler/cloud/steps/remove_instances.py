@@ -9,6 +9,7 @@ from scaler.cloud.steps import base
 from scaler.errors import AmbiguousError, ConflictError, StepError
 from scaler.gateways.kube import nodes, resources
 from scaler.model.pools import Operation
+from scaler.model.run_state import RunState
 from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
@@ -18,6 +19,9 @@ if TYPE_CHECKING:
     from scaler.model.pools import Instance, Pool
     from scaler.plan.pool_plan import NodeMachine, PoolPlan, PoolUnit
     from scaler.steps.context import Failures
+
+# The Nodes whose machines the cloud was, or may have been, requested to terminate: they are not uncordoned.
+TERMINATING = RunState[set[str]](lambda _: set())
 
 
 class PoolInstancesRemoved:
@@ -50,7 +54,7 @@ class PoolInstancesRemoved:
 
         Raises StepError if the Node's machine is being terminated, or may be.
         """
-        if host.name in context.terminating:
+        if host.name in context[TERMINATING]:
             raise StepError("the termination of its instance was requested and may be in progress")
 
     def terminate(self, context: CloudContext, pool: Pool, machines: Mapping[str, str]) -> Failures:
@@ -61,18 +65,18 @@ class PoolInstancesRemoved:
         try:
             operation = self._request_removal(context, pool, to_terminate)
         except AmbiguousError:
-            context.terminating |= names
+            context[TERMINATING] |= names
             raise
         if operation is None and existing:
             operation = self._without_response(context, pool, [each.id for each in existing])
         failures: Failures = {}
         if operation is not None:
-            context.terminating |= names
+            context[TERMINATING] |= names
             progress = base.wait_for_end(context, operation, f"pool {pool.name}")
             refused = {t.what: t.sentence for t in (*operation.troubles, *progress.troubles) if t.what in machines}
             failures = {machines[instance]: why for instance, why in refused.items()}
             unknown = {t.what for t in operation.troubles if t.code == AmbiguousError.kind}
-            context.terminating -= {machines[instance] for instance in refused if instance not in unknown}
+            context[TERMINATING] -= {machines[instance] for instance in refused if instance not in unknown}
             if not refused:
                 base.must_succeed(progress, operation, f"pool {pool.name}")
         for warning in prepaid_warnings(each for each in existing if machines[each.id] not in failures):

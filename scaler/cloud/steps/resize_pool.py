@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.steps import base
+from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.errors import CloudError, ConflictError, StillGoingError
 from scaler.model.pools import Autoscaling
 from scaler.plan import zones
@@ -42,7 +43,7 @@ class PoolSized:
             context, base.must_find(context, wants.pool), size
         )
         progress = base.wait_for_end(context, operation, f"pool {name} to {size}")
-        context.operation, context.progress = operation, progress
+        context[SIZE_OPERATION], context[SIZE_PROGRESS] = operation, progress
         pool = base.wait(context, lambda: base.must_find(context, wants.pool), f"pool {name}", operation)
         if pool.target != size and wants.autoscaler != "keep" and progress.state == "done":
             raise ConflictError(f"pool {name}: {size} nodes were requested, and then {pool.target} by someone else")

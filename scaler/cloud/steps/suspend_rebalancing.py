@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud import rebalancing
 from scaler.cloud.providers import Rebalancing
-from scaler.errors import CredentialsError
+from scaler.errors import CredentialsError, ScalerError
+from scaler.model.run_state import RunState
 from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
@@ -19,8 +21,8 @@ if TYPE_CHECKING:
 class PoolRebalancingSuspended(NoUndo):
     """Ensure that the pools which lose machines are not rebalanced during the run.
 
-    It has no ``undo``, since the other hosts of a run continue after one is rolled back: the context resumes
-    rebalancing when the run ends.
+    It has no ``undo``, since the other hosts of a run continue after one is rolled back: rebalancing is
+    resumed when the run ends.
     """
 
     title = "Suspend zone rebalancing"
@@ -53,13 +55,37 @@ def _pools(plan: PoolPlan) -> list[str]:
 def _suspend(context: CloudContext, cloud: Rebalancing, group: str) -> None:
     # This changes nothing, and fails if scaler could suspend rebalancing but not resume it.
     cloud.set_rebalancing(group, on=True)
-    before = context.suspended
-    context.note_suspended([*before, group])
+    before = context[SUSPENDED_GROUPS]
+    _record(context, [*before, group])
     try:
         cloud.set_rebalancing(group, on=False)
     except CredentialsError:
-        context.note_suspended(before)
+        _record(context, before)
         raise
 
 
+def _record(context: CloudContext, groups: Sequence[str]) -> None:
+    """Write to the journal in which ``groups`` the next run must resume rebalancing if this one is killed."""
+    names = list(dict.fromkeys(groups))
+    context.note({rebalancing.FACT: names})
+    context[SUSPENDED_GROUPS] = names
+
+
+def _resume(context: CloudContext) -> None:
+    """Resume zone rebalancing; if that fails, warn and leave it to the next run."""
+    if not (context[SUSPENDED_GROUPS] and isinstance(context.cloud, Rebalancing)):
+        return
+    left = []
+    for group in context[SUSPENDED_GROUPS]:
+        try:
+            context.cloud.set_rebalancing(group, on=True)
+        except ScalerError as e:
+            left.append(group)
+            command = context.cloud.resume_command(group)
+            context.warn(f"zone rebalancing of {group} stays suspended: {e.message}; resume it: {command}")
+    _record(context, left)
+
+
+# The groups in which rebalancing may be suspended. The session sets the groups that earlier runs left, for any plan.
+SUSPENDED_GROUPS = RunState[list[str]](lambda _: [], finish=_resume)
 SUSPEND_REBALANCING = PoolRebalancingSuspended()

@@ -9,6 +9,7 @@ from scaler.cloud.steps import base
 from scaler.cloud.steps.discard import discard
 from scaler.errors import PartialError, ScalerError
 from scaler.gateways import kube
+from scaler.model.run_state import RunState
 from scaler.steps.workers import smoke_tests
 
 if TYPE_CHECKING:
@@ -19,6 +20,9 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
+
+# The UIDs of the Nodes that failed the smoke tests.
+_FAILED_UIDS = RunState[set[str]](lambda _: set())
 
 
 class PoolNodesVerified:
@@ -55,7 +59,7 @@ class PoolNodesVerified:
             ) from e
         if not failed:
             return {}
-        context.failed_nodes = [chosen[each] for each in failed]
+        context[_FAILED_UIDS] = {chosen[each].metadata.uid for each in failed}
         reasons = "".join(f"\n{each}: {why}" for each, why in failed.items())
         raise PartialError(
             f"pool {name}: {len(failed)} of {len(chosen)} nodes failed the smoke tests{reasons}",
@@ -66,9 +70,8 @@ class PoolNodesVerified:
         """Drain and terminate exactly the new nodes that failed, and lower the pool's size with them."""
         del host
         smoke_tests.clean_up(context)
-        if _tests_all(context.plan) or not context.failed_nodes:
+        if _tests_all(context.plan) or not (failed := context[_FAILED_UIDS]):
             return
-        failed = {node.metadata.uid for node in context.failed_nodes}
         machines = {key: node for key, node in _nodes_by_machine(context).items() if node.metadata.uid in failed}
         discard(context, base.pool_of_plan(context), machines)
 

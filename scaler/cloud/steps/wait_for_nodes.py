@@ -9,16 +9,22 @@ from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
 from scaler.errors import PartialError, StillGoingError
 from scaler.gateways import kube
+from scaler.model.pools import Instance, Operation, Pool, Progress
+from scaler.model.run_state import RunState
 from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
-    from scaler.model.pools import Instance, Pool
     from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
+
+# The last change of a pool's size; None before the first.
+SIZE_OPERATION = RunState[Operation | None](lambda _: None)
+# The result of that change: the machines that the cloud gave up on, and why.
+SIZE_PROGRESS = RunState[Progress](lambda _: Progress(state="done"))
 
 
 class PoolNodesReady(NoUndo):
@@ -34,8 +40,8 @@ class PoolNodesReady(NoUndo):
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Poll until all nodes are Ready; if the cloud gives up on some machines, report which and why."""
         name, size = hosts[0].name, context.plan.wants.size or 0
-        what = f"pool {name}"
-        poller = _PoolPoller(context, base.wait(context, lambda: base.pool_of_plan(context), what, context.operation))
+        what, operation = f"pool {name}", context[SIZE_OPERATION]
+        poller = _PoolPoller(context, base.wait(context, lambda: base.pool_of_plan(context), what, operation))
 
         def poll() -> None:
             if poller.pending():
@@ -43,11 +49,11 @@ class PoolNodesReady(NoUndo):
                     f"{what}: requested {size}, {len(poller.ready)} are Ready after {context.wait_seconds:g} s"
                     f"{poller.why_missing()}",
                     hint=base.RESUME,
-                    **base.operation_ids(context.operation),
+                    **base.operation_ids(operation),
                 )
 
         try:
-            base.wait(context, poll, what, context.operation)
+            base.wait(context, poll, what, operation)
         finally:
             # Count the nodes that have joined by now, also after an error or a timeout.
             poller.report_nodes()
@@ -56,7 +62,7 @@ class PoolNodesReady(NoUndo):
         if len(poller.ready) + len(poller.broken) >= size:
             return {}
         message = f"pool {name}: requested {size}, got {len(poller.ready)}{poller.why_missing()}"
-        error = error_of(context.progress.cause)(message, **base.operation_ids(context.operation))
+        error = error_of(context[SIZE_PROGRESS].cause)(message, **base.operation_ids(operation))
         if len(poller.ready) + len(poller.broken) <= (context.plan.wants.before or 0):
             raise error
         untested = " and were not tested" if context.plan.wants.verify else ""
@@ -98,7 +104,8 @@ class _PoolPoller:
             return False
         # The cloud reported that it gave up, or lists the machines that it gave up on.
         given_up = (
-            context.progress.state in {"partial", "failed"} or len(running) + len(self._in_state("failed")) >= size
+            context[SIZE_PROGRESS].state in {"partial", "failed"}
+            or len(running) + len(self._in_state("failed")) >= size
         )
         return not given_up or settled != len(running)
 
@@ -112,7 +119,7 @@ class _PoolPoller:
         """Return the reason for each missing machine, and the codes with which the cloud gave up."""
         ready = {each.id for each in self.ready}
         lines = [self._why_not(each) for each in self._instances if each.id not in ready and each.state != "leaving"]
-        pool_errors = self._context.progress.troubles
+        pool_errors = self._context[SIZE_PROGRESS].troubles
         if any(each.reason for each in self._instances):
             # Some clouds report the reason of a machine only as text, and the code only with the operation.
             codes = base.reasons(each for each in pool_errors if each.code and each.code not in "".join(lines))

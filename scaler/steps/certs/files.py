@@ -11,6 +11,7 @@ from scaler.gateways.ssh import host_script
 from scaler.install.certificates import signer_for, survey
 from scaler.model.base import Value
 from scaler.model.certificates import HERE
+from scaler.model.run_state import RunState
 from scaler.pki import bundles
 
 if TYPE_CHECKING:
@@ -37,15 +38,21 @@ def due_on(context: StepContext, name: str) -> set[str]:
     return context.plan.renewal.fingerprints.get(name, set()) if context.plan.renewal else set()
 
 
+def _create_signer(context: StepContext) -> Signer:
+    found = survey(context.ssh, context.clock, context.cluster, (), _records(context))
+    signer = signer_for(context.ssh, context.clock, context.cluster, found)
+    for name, host in found.found.items():
+        due = due_on(context, name)
+        signer.due |= {each.parsed for each in host.certificates if each.entry.fingerprint in due}
+    return signer
+
+
+_SIGNER = RunState(_create_signer)
+
+
 def signer_of(context: StepContext) -> Signer:
-    """Return the signer of the run; the first call reads the control plane, and must not come from two threads."""
-    if context.signer is None:
-        found = survey(context.ssh, context.clock, context.cluster, (), _records(context))
-        context.signer = signer_for(context.ssh, context.clock, context.cluster, found)
-        for name, host in found.found.items():
-            due = due_on(context, name)
-            context.signer.due |= {each.parsed for each in host.certificates if each.entry.fingerprint in due}
-    return context.signer
+    """Return the signer of the run; the first call reads the control plane."""
+    return context[_SIGNER]
 
 
 def replace(context: StepContext, host: Host | None) -> HostCertificates:

@@ -8,6 +8,7 @@ from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.masters import Group, Installation, TemplateMasters
 from scaler.model import profiles
+from scaler.model.run_state import RunState
 from scaler.steps.base import failures_on, run_playbook, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.etcd.health import client_urls, peer_url
@@ -23,6 +24,10 @@ APISERVER = "kube-apiserver.service"
 CONTROLLERS = ("kube-controller-manager.service", "kube-scheduler.service")
 REMOVALS = {"masters": "master_remove.yml", "etcd": "etcd_remove.yml"}
 _PKI = ("etcd_pki", "kube_apiserver_pki", "kube_controller_manager_pki", "kube_scheduler_pki")
+# The --etcd-servers that each API server got last in this run.
+ETCD_SERVERS = RunState[dict[str, tuple[str, ...]]](lambda _: {})
+# etcd's initial-cluster for each host, once the host's learner is added.
+INITIAL_CLUSTER = RunState[dict[str, str]](lambda _: {})
 
 
 def install_hosts(
@@ -39,25 +44,25 @@ def install_hosts(
 
     ``etcd_servers`` are each API server's ``--etcd-servers``: by default those that it got last in this run, or else
     every voting member except its own. ``group`` is by default the group to which the plan adds hosts. etcd's
-    configuration is written only when ``context.initial_cluster`` has the members that it starts with; the ``first``
+    configuration is written only when ``INITIAL_CLUSTER`` has the members that it starts with; the ``first``
     member of a cluster starts with itself alone. If ``start_seconds`` is not 0, scaler waits for etcd's start for at
     most that many seconds; the start then continues by itself.
     """
     joins: Group = group or ("etcd" if context.plan.adds_to == "etcd" else "masters")
     # The first host of a cluster has no other to be built after.
     installer = TemplateMasters() if first else context.installer.masters
-    context.etcd_servers |= {name: tuple(urls) for name, urls in (etcd_servers or {}).items()}
+    context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in (etcd_servers or {}).items()}
     variables: dict[str, dict[str, Any]] = {}
 
     def prepare(host: Host) -> None:
-        if joins == "masters" and not first and host.name not in context.etcd_servers:
-            context.etcd_servers[host.name] = tuple(other_members(context, host))
+        if joins == "masters" and not first and host.name not in context[ETCD_SERVERS]:
+            context[ETCD_SERVERS][host.name] = tuple(other_members(context, host))
         installation = Installation(
             host=host,
             group=joins,
             directory=context.secrets(f"{host.name}-{joins}"),
-            initial_cluster=context.initial_cluster.get(host.name, ""),
-            etcd_servers=context.etcd_servers.get(host.name, ()),
+            initial_cluster=context[INITIAL_CLUSTER].get(host.name, ""),
+            etcd_servers=context[ETCD_SERVERS].get(host.name, ()),
             start_seconds=start_seconds,
             read_names=lambda: {} if first else inherited.read_names(context, host, etcd_only=joins == "etcd"),
             read_quota=lambda: inherited.read_quota(context),

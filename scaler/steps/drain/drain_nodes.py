@@ -27,6 +27,7 @@ from scaler.plan.drain.fates import classify_pods, local_claims, stranded_claims
 from scaler.plan.plan import Drain, Plan
 from scaler.steps.context import NoUndo
 from scaler.steps.drain import replacements
+from scaler.steps.drain.evicted import EVICTED
 from scaler.steps.drain.order import Turns
 from scaler.steps.host_identity import is_same, not_planned
 
@@ -78,12 +79,12 @@ class DrainNodes(NoUndo):
             seconds=Exact((context.plan.drain or Drain()).timeout),
             pause=lambda _: EVERY,
         )
-        with_retries(lambda: context.evicted.record(names))
-        for group in context.evicted.groups(names):
-            with_retries(context.evicted.refresh)
+        with_retries(lambda: context[EVICTED].record(names))
+        for group in context[EVICTED].groups(names):
+            with_retries(context[EVICTED].refresh)
             failures |= drain_in_parallel(context, group)
             for name in group:
-                context.evicted.end_drain(name, failed=name in failures)
+                context[EVICTED].end_drain(name, failed=name in failures)
         return failures
 
 
@@ -233,7 +234,7 @@ class _Drain:
         """Return whether pods of earlier drains are down; raises StepError if this run has waited for them already."""
         if self._held == "":
             return False
-        evicted = self._context.evicted
+        evicted = self._context[EVICTED]
         down = evicted.blocking(self._name)
         if down and evicted.has_failed:
             raise StepError(f"not drained, because pods are {down}")

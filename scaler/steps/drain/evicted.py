@@ -12,6 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes, pods
+from scaler.model.run_state import RunState
 from scaler.plan.drain import batches, scheduling
 from scaler.plan.plan import Drain
 from scaler.steps.drain import replacements
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from scaler.model.pods import Pod
     from scaler.model.state import Node
     from scaler.plan.plan import AnyPlan
+    from scaler.steps.context import RunContext
 
 ANNOTATION = "scaler.dev/evicted-workloads"
 _FORMAT = TypeAdapter(list[Controller])
@@ -164,3 +166,14 @@ class EvictedWorkloads:
             # If the annotation stays, the next run finds that its workloads are complete.
             with suppress(ScalerError):
                 self._kube.annotate([name], {ANNOTATION: None})
+
+
+def _report_pods_down(context: RunContext) -> None:
+    try:
+        for name, message in context[EVICTED].still_down():
+            context.postpone(name, message)
+    except ScalerError as e:
+        context.warnings.append(f"whether the evicted pods run again was not checked: {e.message}")
+
+
+EVICTED = RunState(lambda context: EvictedWorkloads(context.kube, context.plan), finish=_report_pods_down)

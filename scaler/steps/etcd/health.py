@@ -10,6 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
+from scaler.model.run_state import RunState
 from scaler.plan import quorum
 from scaler.steps.base import NoUndo
 
@@ -36,6 +37,10 @@ FRESH_SECONDS = 30.0
 MAX_LAG = 1000
 QUOTA_BYTES = 2 << 30
 MAX_FILL = 0.8
+# When planning found etcd to be stable (monotonic, seconds).
+STABLE_AT = RunState[float](lambda _: float("-inf"))
+# When this run left etcd with two voting members (monotonic, seconds).
+_TWO_VOTERS_AT = RunState[float | None](lambda _: None)
 
 
 class Reason(Enum):
@@ -265,10 +270,10 @@ def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every:
 def time_two_voters(context: StepContext) -> None:
     """After a change of members, measure for how long etcd has two voting members, and so tolerates no failure."""
     now = context.clock.monotonic()
-    if context.two_voters_at is not None:
-        context.measures["two_voters_seconds"] = round(now - context.two_voters_at, 1)
+    if (since := context[_TWO_VOTERS_AT]) is not None:
+        context.measures["two_voters_seconds"] = round(now - since, 1)
     voters = sum(not member.learner for member in context.etcd.members())
-    context.two_voters_at = now if voters == 2 else None  # noqa: PLR2004 - two
+    context[_TWO_VOTERS_AT] = now if voters == 2 else None  # noqa: PLR2004 - two
 
 
 def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) -> None:
@@ -312,7 +317,7 @@ class WaitForEtcd(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
-        fresh = context.clock.monotonic() - context.stable_at < FRESH_SECONDS
+        fresh = context.clock.monotonic() - context[STABLE_AT] < FRESH_SECONDS
         leaving = [host for host in hosts if context.plan.removes(host)]
         wait_until_stable(
             context.etcd,
@@ -321,7 +326,7 @@ class WaitForEtcd(NoUndo):
             hold=1.0 if fresh else HOLD_SECONDS,
             going=[peer_url(host) for host in leaving] if leaving else None,
         )
-        context.stable_at = float("-inf")
+        context[STABLE_AT] = float("-inf")
         return {}
 
 

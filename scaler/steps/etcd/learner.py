@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.timeouts import limit_text, scaled
+from scaler.model.run_state import RunState
 from scaler.steps.base import NoUndo
-from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts
+from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
 from scaler.steps.etcd.health import converge, peer_url
 from scaler.steps.units import log_excerpt
 
@@ -43,6 +44,10 @@ systemctl daemon-reload
 """
 # daemon-reload would restore the timeout of a start in progress, so run this only after the start has ended.
 _LIMITED = f"[ ! -e {_FILE} ] || {{ rm {_FILE} && systemctl daemon-reload; }}"
+# The peer URLs of the members that this run, or a run that it continues, may have added.
+_REQUESTED_PEER_URLS = RunState[set[str]](
+    lambda context: {fact["peer_url"] for fact in context.earlier_facts if fact.get("peer_url")}
+)
 
 
 def restore_start_timeout(context: StepContext, host: Host) -> None:
@@ -74,21 +79,21 @@ class AddLearner:
             member = _find_member(context, url)
             if member is None:
                 context.note({"intent": "member add --learner", "peer_url": url})
-                context.requested_peer_urls.add(url)
+                context[_REQUESTED_PEER_URLS].add(url)
                 member = _add_learner(context, url)
             elif member.learner and member.id not in context.own_members:
                 raise GuardError(f"{host.name}: etcd has a learner that scaler did not add: {member.hex} at {url}")
-            context.requested_peer_urls.add(url)
+            context[_REQUESTED_PEER_URLS].add(url)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
             name = context.installer.masters.member_name(host)
-            context.initial_cluster[host.name] = initial_cluster(context.etcd.members(), name, url)
+            context[INITIAL_CLUSTER][host.name] = initial_cluster(context.etcd.members(), name, url)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop etcd on the host, if it is reachable, and remove the learner; a voting member is not removed."""
         url = peer_url(host)
-        if url not in context.requested_peer_urls:
+        if url not in context[_REQUESTED_PEER_URLS]:
             return
         _must_not_vote(_find_member(context, url))
         try:

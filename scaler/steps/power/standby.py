@@ -13,6 +13,7 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, is_away
 from scaler.gateways.timeouts import Exact
+from scaler.model.run_state import RunState
 from scaler.preflight import refusals, warnings_in
 from scaler.steps.base import NoUndo, failures_on, without
 
@@ -27,6 +28,10 @@ if TYPE_CHECKING:
 UNUSABLE = "unusable"
 # A unit that hangs must not keep a host from joining.
 _STARTUP_SECONDS = 60.0
+# The hosts that this run, or a run that it continues, powered on.
+_POWERED_ON = RunState[set[str]](
+    lambda context: {name for fact in context.earlier_facts if isinstance(name := fact.get("powered_on"), str)}
+)
 
 
 class PowerOnHosts:
@@ -50,7 +55,7 @@ class PowerOnHosts:
     def undo(self, context: StepContext, host: Host) -> None:
         """Shut down a host that this run powered on; one that did not boot stays on, so that its console shows why."""
         with suppress(ScalerError):
-            if host.name in context.powered_on and not _silence(context, host):
+            if host.name in context[_POWERED_ON] and not _silence(context, host):
                 POWER_OFF_HOSTS.apply(context, [host])
 
 
@@ -117,7 +122,7 @@ def _silence(context: StepContext, host: Host) -> str:
 
 def _power_on(context: StepContext, host: Host) -> None:
     if _silence(context, host) and power.state(context.cluster, host) == "off":
-        context.powered_on.add(host.name)
+        context[_POWERED_ON].add(host.name)
         context.note({"intent": "power on", "powered_on": host.name})
         power.switch(context.cluster, host, "on")
 

@@ -16,6 +16,7 @@ from scaler.gateways.kube import nodes
 from scaler.gateways.local.process import last_words
 from scaler.gateways.ssh import is_away
 from scaler.gateways.timeouts import Exact, limit_text, scaled
+from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
 from scaler.plan.recipes.reboot import REPAIR, REPAIRED_ANNOTATION
 from scaler.steps.base import NoUndo, failures_on
@@ -53,6 +54,8 @@ REBOOT = f"""
 flock -n /run/scaler-reboot.lock true || {{ echo "the command of an earlier run is still running" >&2; exit 1; }}
 systemctl reboot || [ "$(systemctl is-system-running)" = stopping ]
 """
+# The boot ID of each host before its reboot.
+_BOOT_IDS = RunState[dict[str, str]](lambda _: {})
 
 
 def _options(plan: Plan) -> Reboots:
@@ -148,7 +151,7 @@ def _reboot(context: StepContext, host: Host) -> None:
         return
     # Another member may have failed while the command ran.
     must_be_spared(context, host)
-    old = context.boot_ids[host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)
+    old = context[_BOOT_IDS][host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)
     context.note({"intent": "reboot", "host": host.name, "boot_id": old})
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
@@ -179,7 +182,7 @@ class WaitForBoot(NoUndo):
 
 def _wait(context: StepContext, host: Host) -> None:
     how = _options(context.plan)
-    old = new = context.boot_ids.get(host.name) or how.boot_ids[host.name]
+    old = new = context[_BOOT_IDS].get(host.name) or how.boot_ids[host.name]
 
     def not_booted() -> str:
         nonlocal new

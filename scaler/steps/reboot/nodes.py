@@ -10,7 +10,7 @@ from scaler.gateways.timeouts import Exact
 from scaler.plan.plan import Drain
 from scaler.steps.base import NoUndo, failures_on
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
-from scaler.steps.drain.evicted import forget_hint
+from scaler.steps.drain.evicted import EVICTED, forget_hint
 from scaler.steps.etcd.health import converge
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
@@ -37,7 +37,7 @@ class CordonForReboot(CordonNodes):
                 or context.is_ours(node.metadata.annotations.get(LEAVING_ANNOTATION, ""), node.name)
             )
         ]
-        context.evicted.record([*found])
+        context[EVICTED].record([*found])
         return super().apply(context, ours) if ours else {}
 
 
@@ -56,7 +56,7 @@ class UncordonAfterReboot(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon all nodes, then wait for each one's workloads."""
-        seconds, evicted = (context.plan.drain or Drain()).timeout, context.evicted
+        seconds, evicted = (context.plan.drain or Drain()).timeout, context[EVICTED]
 
         def wait(host: Host) -> None:
             if down := converge(context.clock, lambda: evicted.missing(host.name), timeout=Exact(seconds), every=1.0):

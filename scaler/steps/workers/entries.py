@@ -9,6 +9,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, on_each
 from scaler.gateways.ssh.addresses import node_ip6
+from scaler.install.workers import IPV6_ADDRESSES, POD_CIDRS
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
@@ -39,7 +40,7 @@ def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
 
 def _routes(context: StepContext, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
     """Return the pod CIDR for each address of ``hosts``; "" for a host without one."""
-    addresses6 = (context.plan.entries or NodeEntries()).addresses6 | context.addresses6
+    addresses6 = (context.plan.entries or NodeEntries()).addresses6 | context[IPV6_ADDRESSES]
     routes: dict[str, str] = {}
     for host in hosts:
         addresses = (host.address, addresses6.get(host.name, ""))
@@ -133,7 +134,7 @@ class AddEntries:
         for host in hosts:
             others = [line for line in shared if line.split()[1:2] != [host.name]]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        routes = _routes(context, hosts, context.pod_cidrs)
+        routes = _routes(context, hosts, context[POD_CIDRS])
         failures, new = _write_entries(context, names, routes_on, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures

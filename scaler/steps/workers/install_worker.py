@@ -44,7 +44,10 @@ class InstallNode:
         failures = {name: each.with_hint for name, each in found.items() if isinstance(each, ScalerError)}
         variables = {
             host.name: own
-            | {"scaler_claim": _claim(context, host), "scaler_sending": context.sending.get(host.name, "")}
+            | {
+                "scaler_claim": _claim(context, host),
+                "scaler_sending": context[send_ahead.SEND_LOCKS].get(host.name, ""),
+            }
             for host in hosts
             if not isinstance(own := found[host.name], ScalerError)
         }

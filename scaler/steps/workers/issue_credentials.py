@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import resources
 from scaler.install.installer import node_installer
+from scaler.install.workers import TOKEN_IDS
 from scaler.steps.context import NoUndo
 
 if TYPE_CHECKING:
@@ -48,8 +49,8 @@ class IssueCredentials(_Issue):
 
 def delete_token(context: StepContext, host: str) -> None:
     """Delete the bootstrap token of ``host``, if there is one."""
-    if host in context.tokens:
-        context.kube.delete(resources.SECRETS, [f"bootstrap-token-{context.tokens[host]}"], namespace="kube-system")
+    if host in context[TOKEN_IDS]:
+        context.kube.delete(resources.SECRETS, [f"bootstrap-token-{context[TOKEN_IDS][host]}"], namespace="kube-system")
 
 
 def delete_used_token(context: StepContext, host: str) -> None:

@@ -12,7 +12,7 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import node_installer
-from scaler.install.workers import TOKEN_GROUP, NoCertificateError
+from scaler.install.workers import TOKEN_GROUP, TOKEN_IDS, NoCertificateError
 from scaler.model.state import Csr
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
 from scaler.steps.units import failing_units, log_excerpt
@@ -91,7 +91,7 @@ class _Join:
     def expected(self) -> Expected:
         """Return what the kubelet's certificate requests may contain."""
         name, addresses = self.host.name, self._installer.addresses(self._context, self.host)
-        return Expected(name, self._context.tokens.get(name, ""), TOKEN_GROUP, frozenset({name}), addresses)
+        return Expected(name, self._context[TOKEN_IDS].get(name, ""), TOKEN_GROUP, frozenset({name}), addresses)
 
     @property
     def waiting(self) -> bool:
@@ -152,7 +152,7 @@ def _approve_requests(context: StepContext, watcher: Watcher, waiting: Sequence[
     for join in waiting:
         join.request = ""
         name = join.host.name
-        by_user |= dict.fromkeys([f"system:node:{name}", f"system:bootstrap:{context.tokens.get(name, '')}"], join)
+        by_user |= dict.fromkeys([f"system:node:{name}", f"system:bootstrap:{context[TOKEN_IDS].get(name, '')}"], join)
     matching: list[str] = []
     for csr in (Csr.model_validate(x) for x in watcher.get(resources.CSRS) if x["spec"].get("username") in by_user):
         join, name = by_user[csr.spec.username], csr.metadata.name

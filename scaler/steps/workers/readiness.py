@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.timeouts import limit_text
 from scaler.model.pods import HOSTNAME
+from scaler.model.run_state import RunState
 from scaler.model.state import Node
 
 if TYPE_CHECKING:
@@ -17,6 +19,8 @@ if TYPE_CHECKING:
 
 WAIT_SECONDS = 120.0
 STABLE_SECONDS = 2.0
+# When each Node was first seen to be Ready (monotonic, seconds), and the time of that transition.
+_READY_SINCE = RunState[dict[str, tuple[float, datetime | None]]](lambda _: {})
 
 
 def watched_nodes(watcher: Watcher, names: Sequence[str]) -> dict[str, Node]:
@@ -28,13 +32,13 @@ def watched_nodes(watcher: Watcher, names: Sequence[str]) -> dict[str, Node]:
 def observe(context: StepContext, name: str, node: Node | None) -> float:
     """Record the state of a Node; return for how many seconds it has been Ready without an interruption."""
     if node is None or not node.ready:
-        context.ready_since.pop(name, None)
+        context[_READY_SINCE].pop(name, None)
         return 0.0
     now = context.clock.monotonic()
     # The time of the transition also shows an interruption between two observations.
-    if name not in context.ready_since or context.ready_since[name][1] != node.ready_changed:
-        context.ready_since[name] = now, node.ready_changed
-    return now - context.ready_since[name][0]
+    if name not in context[_READY_SINCE] or context[_READY_SINCE][name][1] != node.ready_changed:
+        context[_READY_SINCE][name] = now, node.ready_changed
+    return now - context[_READY_SINCE][name][0]
 
 
 def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:

@@ -12,6 +12,7 @@ from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.timeouts import limit_text
 from scaler.install import node_access
 from scaler.install.installer import node_installer
+from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
@@ -90,7 +91,7 @@ class RegisterNodes:
         context.kube.delete(resources.NODES, ours)
         if ours or not found:
             keep_out(context, [host])
-            token = context.tokens.get(host.name, "")
+            token = context[TOKEN_IDS].get(host.name, "")
             left = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and is_from(csr, host.name, token)]
             context.kube.delete(resources.CSRS, left)
         send_ahead.undo(context, host)
@@ -99,8 +100,8 @@ class RegisterNodes:
 def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> list[str]:
     """Record the pod CIDRs of the Nodes; return those that have none yet."""
     found = watched_nodes(watcher, names).values()
-    context.pod_cidrs |= {node.name: ",".join(node.spec.pod_cidrs) for node in found if node.spec.pod_cidr}
-    return [name for name in names if name not in context.pod_cidrs]
+    context[POD_CIDRS] |= {node.name: ",".join(node.spec.pod_cidrs) for node in found if node.spec.pod_cidr}
+    return [name for name in names if name not in context[POD_CIDRS]]
 
 
 def _runs_operator(plan: Plan, settings: Settings) -> bool:

@@ -16,6 +16,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ansible.payload import SENT_AHEAD, wait_until_sent
 from scaler.gateways.parallel import catch_error
 from scaler.install.installer import node_installer
+from scaler.model.run_state import RunState
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -24,11 +25,13 @@ if TYPE_CHECKING:
     from scaler.steps.base import StepContext
 
 PLAYBOOK = "worker_send.yml"
+# By host: a file that is locked while the host's binaries are being sent.
+SEND_LOCKS = RunState[dict[str, str]](lambda _: {})
 
 
 def start(context: StepContext, hosts: Sequence[Host]) -> None:
     """Start to send the binaries to ``hosts``, unless that was done."""
-    hosts = [host for host in hosts if host.name not in context.sending]
+    hosts = [host for host in hosts if host.name not in context[SEND_LOCKS]]
     if not hosts:
         return
     installer = node_installer(context.plan)
@@ -41,13 +44,13 @@ def start(context: StepContext, hosts: Sequence[Host]) -> None:
         os.close(descriptor)
 
     threading.Thread(target=send, daemon=True).start()
-    context.sending |= dict.fromkeys(variables, lock)
+    context[SEND_LOCKS] |= dict.fromkeys(variables, lock)
 
 
 def finish(context: StepContext, hosts: Iterable[Host]) -> None:
     """Wait until nothing is being sent to ``hosts``."""
     for host in hosts:
-        wait_until_sent(context.sending.pop(host.name, ""))
+        wait_until_sent(context[SEND_LOCKS].pop(host.name, ""))
 
 
 def undo(context: StepContext, host: Host) -> None:

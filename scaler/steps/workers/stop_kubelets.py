@@ -41,7 +41,7 @@ class StopKubelets:
         if host.name in context.plan.dead:
             return
         names = units_of(context, host)
-        known = names if context.earlier.get(host.name) else context.stopped.get(host.name, names)
+        known = names if context.earlier.get(host.name) else context[units.STOPPED_UNITS].get(host.name, names)
         if stopped := [unit for unit in known if unit in names]:
             units.start(context, host, *stopped)
 

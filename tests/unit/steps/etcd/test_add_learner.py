@@ -7,6 +7,7 @@ import pytest
 from scaler.errors import GuardError, StepError
 from scaler.gateways.etcd import EtcdError
 from scaler.model.etcd import Member
+from scaler.steps.control_plane.place_files import INITIAL_CLUSTER
 from scaler.steps.etcd.learner import ADD_LEARNER as STEP
 from scaler.steps.etcd.learner import initial_cluster
 from tests.fakes.control_plane import ETCD, FakeControlPlane
@@ -56,7 +57,7 @@ def test_the_host_becomes_a_learner_and_its_id_is_noted_after_the_intent(
 
 def test_the_initial_cluster_comes_from_the_member_list(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
-    assert there.context.initial_cluster == {"m2": "m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380"}
+    assert there.context[INITIAL_CLUSTER] == {"m2": "m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380"}
 
 
 def test_a_lost_response_adds_no_second_member(there: FakeControlPlane) -> None:

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import StepError
+from scaler.steps.control_plane.place_files import ETCD_SERVERS, INITIAL_CLUSTER
 from scaler.steps.etcd import learner, promote
 from scaler.steps.etcd.learner import START_LEARNER as STEP
 from tests.fakes.control_plane import APISERVER, ETCD, FakeControlPlane
@@ -44,7 +45,7 @@ def test_a_rolled_back_learner_has_its_start_timeout_again(there: FakeControlPla
 
 def test_it_starts_with_the_initial_cluster_from_the_member_list(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
-    assert there.machines["m2"].files["/etc/etcd/etcd.yaml"] == there.context.initial_cluster["m2"]
+    assert there.machines["m2"].files["/etc/etcd/etcd.yaml"] == there.context[INITIAL_CLUSTER]["m2"]
 
 
 def test_a_learner_that_runs_already_is_not_started_again(there: FakeControlPlane) -> None:
@@ -62,7 +63,7 @@ def test_a_validated_api_server_keeps_running(there: FakeControlPlane) -> None:
 
 
 def test_a_member_that_does_not_start_is_reported_with_its_units_log(there: FakeControlPlane) -> None:
-    there.context.initial_cluster["m2"] = "m2=https://10.0.0.2:2380"
+    there.context[INITIAL_CLUSTER]["m2"] = "m2=https://10.0.0.2:2380"
     with pytest.raises(StepError, match=r"m2: etcd\.service does not start: .*member count is unequal"):
         STEP.apply(there.context, [M2])
 
@@ -97,6 +98,6 @@ def test_a_learner_that_was_removed_meanwhile_is_reported(there: FakeControlPlan
 
 def test_an_unanswered_request_is_repeated(there: FakeControlPlane) -> None:
     # As the rehearsal of its API server has left it.
-    there.context.etcd_servers["m2"] = ("https://10.0.0.1:2379",)
+    there.context[ETCD_SERVERS]["m2"] = ("https://10.0.0.1:2379",)
     there.etcd.deaf = 3
     assert STEP.apply(there.context, [M2]) == {}

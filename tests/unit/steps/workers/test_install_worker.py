@@ -7,6 +7,7 @@ import pytest
 from scaler.errors import StepError
 from scaler.gateways.ansible.playbooks import UNREACHABLE, Lost
 from scaler.gateways.local.files import sha256
+from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.steps.workers import issue_credentials
 from scaler.steps.workers.install_worker import INSTALL_WORKER as STEP
 from scaler.steps.workers.install_worker import REMOVAL
@@ -22,7 +23,7 @@ LOST = Lost(f"{UNREACHABLE}: place the files: Failed to connect")
 def fakes(tmp_path: Path) -> Fakes:
     fakes = Fakes(tmp_path, hosts("n1", "n2"))
     issue_credentials.ISSUE_CREDENTIALS.apply(fakes.context, fakes.hosts)
-    fakes.context.pod_cidrs.update({"n1": "10.244.1.0/24", "n2": "10.244.2.0/24"})
+    fakes.context[POD_CIDRS].update({"n1": "10.244.1.0/24", "n2": "10.244.2.0/24"})
     return fakes
 
 
@@ -44,11 +45,11 @@ def test_every_host_has_its_own_files_and_variables(fakes: Fakes) -> None:
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     for each in fakes.hosts:
         placed = fakes.playbooks.hosts[each.name]
-        assert fakes.context.tokens[each.name] in placed.files["kubelet_bootstrap_kubeconfig"]
+        assert fakes.context[TOKEN_IDS][each.name] in placed.files["kubelet_bootstrap_kubeconfig"]
         variables = placed.variables
         assert variables["node_name"] == each.name
         assert variables["node_ip"] == each.address
-        assert variables["node_pod_cidr"] == fakes.context.pod_cidrs[each.name]
+        assert variables["node_pod_cidr"] == fakes.context[POD_CIDRS][each.name]
         assert variables["kubernetes_version"] == "1.20.2"
 
 

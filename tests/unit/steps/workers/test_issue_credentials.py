@@ -11,6 +11,7 @@ from ruamel.yaml import YAML
 
 from scaler.errors import StepError
 from scaler.gateways.kube import KubeError
+from scaler.install.workers import TOKEN_IDS
 from scaler.steps.workers.issue_credentials import ISSUE_CREDENTIALS as STEP
 from tests.fakes.context import CA, Fakes, hosts
 
@@ -29,7 +30,7 @@ def test_each_host_has_its_own_token_that_expires_in_15_minutes(fakes: Fakes) ->
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     tokens = [item["stringData"] for item in fakes.kube.of("Secret").values()]
     assert len({token["token-id"] for token in tokens}) == len({token["token-secret"] for token in tokens}) == 2
-    assert {token["token-id"] for token in tokens} == set(fakes.context.tokens.values())
+    assert {token["token-id"] for token in tokens} == set(fakes.context[TOKEN_IDS].values())
     for token in tokens:
         assert token["expiration"] == "2026-03-01T02:15:00Z"
         assert token["auth-extra-groups"] == "system:bootstrappers:scaler"
@@ -47,7 +48,7 @@ def test_tokens_may_request_a_kubelets_certificate_and_nothing_else(fakes: Fakes
 def test_each_hosts_kubeconfig_holds_its_own_token_and_the_clusters_ca(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     secrets = {item["stringData"]["token-id"]: item["stringData"] for item in fakes.kube.of("Secret").values()}
-    for name, token in fakes.context.tokens.items():
+    for name, token in fakes.context[TOKEN_IDS].items():
         text = (fakes.context.secrets(name) / "kubelet-bootstrap.kubeconfig").read_text()
         item = YAML(typ="safe", pure=True).load(text)
         assert item["users"][0]["user"] == {"token": f"{token}.{secrets[token]['token-secret']}"}
@@ -103,7 +104,7 @@ def test_many_hosts_get_more_time_for_their_certificates(tmp_path: Path) -> None
 def test_undo_deletes_the_hosts_own_token_alone(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])
-    assert fakes.kube.of("Secret").keys() == {f"bootstrap-token-{fakes.context.tokens['n2']}"}
+    assert fakes.kube.of("Secret").keys() == {f"bootstrap-token-{fakes.context[TOKEN_IDS]['n2']}"}
 
 
 def test_undo_after_a_refused_creation_is_no_error(fakes: Fakes) -> None:

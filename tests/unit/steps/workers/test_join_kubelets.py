@@ -6,6 +6,7 @@ import pytest
 
 from scaler.errors import UnreachableError
 from scaler.gateways.ssh import HostKeyError, SshResult
+from scaler.install.workers import TOKEN_IDS
 from scaler.steps.workers.join_kubelets import JOIN_KUBELETS as STEP
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 from tests.fakes.context import Fakes, hosts
@@ -27,7 +28,7 @@ class Joining(Fakes):
         self.kubelets = FakeKubelets(self.kube, self.ssh, self.playbooks, self.hosts)
         for each in self.hosts:
             self.kube.add_node(each.name, ready=False, why="its kubelet has not reported yet")
-            self.context.tokens[each.name] = TOKENS[each.name]
+            self.context[TOKEN_IDS][each.name] = TOKENS[each.name]
             self.kube.create([self._token(TOKENS[each.name])])
 
     def start(self) -> None:

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.workers.register_nodes import REGISTER_NODES as STEP
 from scaler.verify.objects import verification_namespace
@@ -54,7 +55,7 @@ def test_a_node_has_from_the_beginning_what_kubelets_and_the_node_lifecycle_writ
 def test_the_pod_cidrs_are_known_once_all_are_allocated(fakes: Fakes) -> None:
     fakes.kube.cidr_delay = 20
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert fakes.context.pod_cidrs == {"n1": "10.244.1.0/24", "n2": "10.244.2.0/24"}
+    assert fakes.context[POD_CIDRS] == {"n1": "10.244.1.0/24", "n2": "10.244.2.0/24"}
     assert fakes.clock.monotonic() > 19
 
 
@@ -71,7 +72,7 @@ def test_a_node_of_an_earlier_run_is_cordoned_and_marked_as_this_runs(fakes: Fak
     node = fakes.kube.of("Node")["n1"]
     assert node["spec"]["unschedulable"] is True
     assert node["metadata"]["annotations"] == {RUN_ANNOTATION: RUN}
-    assert fakes.context.pod_cidrs["n1"] == "10.244.7.0/24"
+    assert fakes.context[POD_CIDRS]["n1"] == "10.244.7.0/24"
 
 
 def test_what_an_earlier_run_left_of_its_verification_is_deleted_and_nothing_else(fakes: Fakes) -> None:
@@ -172,7 +173,7 @@ def test_undo_deletes_the_pending_requests_of_its_own_node(fakes: Fakes, left: s
         STEP.apply(fakes.context, fakes.hosts)
     else:
         fakes.kube.add_node("n1")
-    fakes.context.tokens["n1"] = "abcdef"
+    fakes.context[TOKEN_IDS]["n1"] = "abcdef"
     for name in ("n1", "n2"):
         fakes.kube.submit(f"of-{name}", **serving_spec(name, "10.0.0.99"))
     fakes.kube.submit("of-token", **serving_spec("n1", "10.0.0.99") | {"username": "system:bootstrap:abcdef"})
