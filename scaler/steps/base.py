@@ -7,12 +7,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler.errors import ScalerError, UnreachableError
+from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import difference
 from scaler.gateways.ssh import HostKeyError, on_each
 from scaler.model.roster import Roster
 from scaler.plan.recipes import repair
-from scaler.steps.context import Failures, NoUndo, RunContext, Step
+from scaler.steps.context import Failures, FixedDescription, NoUndo, RunContext, Step
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Sequence
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.preflight import Finding
 
-__all__ = ["Failures", "NoUndo", "Step", "StepContext"]
+__all__ = ["Failures", "FixedDescription", "NoUndo", "Step", "StepContext"]
 
 # How often a playbook runs on a host that is lost: one that is shutting down may respond once more and be lost again.
 PLAYS = 3
@@ -116,6 +116,14 @@ class StepContext(RunContext):
 def failures_on(hosts: Iterable[Host], work: Callable[[Host], None]) -> Failures:
     """Run ``work`` for all ``hosts`` in parallel; return the error, with its hint, of each host on which it failed."""
     return {name: e.with_hint for name, e in on_each(hosts, work).items() if e}
+
+
+def must_run(context: StepContext, host: Host, argv: Sequence[str], *, failed: str, timeout: float = 60) -> str:
+    """Run a command on ``host`` and return its output; raises StepError with ``failed`` and the command's error."""
+    result = context.ssh.run(host, argv, timeout=timeout)
+    if result.status != 0:
+        raise StepError(f"{failed}: {result.err.strip()}")
+    return result.out
 
 
 def without(hosts: Iterable[Host], names: Container[str]) -> list[Host]:

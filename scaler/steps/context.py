@@ -147,6 +147,17 @@ class Step(Protocol):
         """Undo on ``host`` what ``apply`` did, and nothing else; raises ScalerError if that is not possible."""
 
 
+class FixedDescription:
+    """Provide ``describe`` for a step whose ``description`` depends on neither the plan nor the settings."""
+
+    description: tuple[str, ...]
+
+    def describe(self, plan: object, settings: object) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return list(self.description)
+
+
 class NoUndo:
     """Provide ``undo`` for a step with nothing to undo; set ``commits`` if earlier steps are not undone after it."""
 

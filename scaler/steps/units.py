@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError, StepError
+from scaler.errors import ScalerError
 from scaler.install.installer import node_installer
 from scaler.model.logs import before_restart, cause
 from scaler.model.run_state import RunState
+from scaler.steps.base import must_run
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
@@ -55,16 +56,24 @@ def stop(context: StepContext, host: Host, *units: str) -> None:
         *known,
         *(unit for unit in active_units(context, host, *units) if unit not in known),
     )
-    result = context.ssh.run(host, ["sh", "-c", STOP, "stop", *units], timeout=SECONDS)
-    if result.status != 0:
-        raise StepError(f"{host.name}: {', '.join(units)} cannot be stopped: {result.err.strip()}")
+    must_run(
+        context,
+        host,
+        ["sh", "-c", STOP, "stop", *units],
+        failed=f"{host.name}: {', '.join(units)} cannot be stopped",
+        timeout=SECONDS,
+    )
 
 
 def start(context: StepContext, host: Host, *units: str) -> None:
     """Enable and start ``units``."""
-    result = context.ssh.run(host, ["sh", "-c", START, "start", *units], timeout=SECONDS)
-    if result.status != 0:
-        raise StepError(f"{host.name}: {', '.join(units)} cannot be started again: {result.err.strip()}")
+    must_run(
+        context,
+        host,
+        ["sh", "-c", START, "start", *units],
+        failed=f"{host.name}: {', '.join(units)} cannot be started again",
+        timeout=SECONDS,
+    )
 
 
 # A unit that runs now counts as failing if systemd has restarted it this often, the last time within these seconds.

@@ -15,7 +15,7 @@ from scaler.gateways.timeouts import Exact
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.plan import Drain
-from scaler.steps.context import NoUndo
+from scaler.steps.context import FixedDescription, NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -23,22 +23,20 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.state import Node
     from scaler.plan.drain.obstacles import Obstacle
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
+    from scaler.plan.pool_plan import PoolUnit
     from scaler.steps.context import Failures
 
 # Kubernetes and the clouds set these for each node.
 _OWN_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.com", "google.com", "gke.io")
 
 
-class CapacityChecked(NoUndo):
+class CapacityChecked(FixedDescription, NoUndo):
     """Ensure that enough new nodes take pods, and that the pods of the next old nodes fit elsewhere."""
 
     title = "Check the capacity"
-
-    def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Check that the new nodes are Ready and schedulable, and that the pods to evict fit on other nodes."]
+    description = (
+        "Check that the new nodes are Ready and schedulable, and that the pods to evict fit on other nodes.",
+    )
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Forecast the drain of ``hosts``; a node is Ready before controllers have removed its first taints."""

@@ -9,7 +9,7 @@ from scaler.cloud.steps import base
 from scaler.cloud.steps.pools import SET_AUTOSCALING
 from scaler.errors import CloudError, ScalerError, StillGoingError
 from scaler.gateways import kube
-from scaler.steps.context import NoUndo
+from scaler.steps.context import FixedDescription, NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
@@ -42,15 +42,11 @@ def growing_pool(context: CloudContext) -> Pool:
     return pool
 
 
-class PoolsIdle(NoUndo):
+class PoolsIdle(FixedDescription, NoUndo):
     """Ensure that the cloud has ended what an earlier run requested."""
 
     title = "Wait for the cloud"
-
-    def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Wait until the cloud has ended the change that an earlier run requested."]
+    description = ("Wait until the cloud has ended the change that an earlier run requested.",)
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Poll the pools; a cloud that reports errors may keep trying for ever, and is not waited for."""

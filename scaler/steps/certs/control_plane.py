@@ -9,7 +9,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import limit_text
 from scaler.plan.quorum import quorum
-from scaler.steps.base import NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 from scaler.steps.certs import files
 from scaler.steps.certs.services import APISERVER, ETCD, Restarts
 from scaler.steps.control_plane.api_servers import is_ready, must_be_ready
@@ -27,20 +27,16 @@ ETCD_SECONDS = 60.0
 API_SECONDS = 90.0
 
 
-class RenewControlPlane:
+class RenewControlPlane(FixedDescription):
     """Ensure that a master or an etcd member has its new certificates and uses them, while the others serve."""
 
     title = "Renew certificates of the control plane"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Replace the certificates, and keep the previous ones; etcd needs a restart only for a new CA.",
-            "Disable the master in the load balancers, restart its API server, wait until it is ready, and enable it.",
-            "Restart its other services that have new certificates, and verify the handshakes.",
-        ]
+    description = (
+        "Replace the certificates, and keep the previous ones; etcd needs a restart only for a new CA.",
+        "Disable the master in the load balancers, restart its API server, wait until it is ready, and enable it.",
+        "Restart its other services that have new certificates, and verify the handshakes.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Replace the certificates, and restart what uses previous ones."""
@@ -121,19 +117,15 @@ def _restart_member(context: StepContext, host: Host, restarts: Restarts, health
         raise StepError(f"{host.name}: etcd is not healthy {limit_text(ETCD_SECONDS)} after its restart: {why}")
 
 
-class RecoverControlPlane(NoUndo):
+class RecoverControlPlane(FixedDescription, NoUndo):
     """Ensure that the masters and members whose certificates have expired serve again; ready ones keep running."""
 
     title = "Recover the control plane"
     commits = "its previous certificates had expired"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Replace the certificates on all these hosts at once: one member of etcd alone has no quorum.",
-            "Restart the services of the masters that are not ready, and wait until they are.",
-        ]
+    description = (
+        "Replace the certificates on all these hosts at once: one member of etcd alone has no quorum.",
+        "Restart the services of the masters that are not ready, and wait until they are.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Replace all files, then restart etcd, the API servers and the rest, each on all hosts at once."""

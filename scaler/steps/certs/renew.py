@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import on_each
-from scaler.steps.base import NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, without
 from scaler.steps.certs import files
 from scaler.steps.certs.services import Restarts
 
@@ -92,16 +92,12 @@ def _on_reachable(context: StepContext, hosts: Sequence[Host], work: Callable[[H
     return failures
 
 
-class DeletePrevious(NoUndo):
+class DeletePrevious(FixedDescription, NoUndo):
     """Ensure that no host keeps the certificates that were replaced."""
 
     title = "Delete the previous certificates"
     commits = "the previous certificates are deleted"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Delete the copies that were kept for a rollback."]
+    description = ("Delete the copies that were kept for a rollback.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete the records; a host that is left for later keeps its own, which has the restarts that it owes."""

@@ -4,25 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 
-class DeferRest(NoUndo):
+class DeferRest(FixedDescription, NoUndo):
     """End the run as incomplete, because only etcd has removed the host so far."""
 
     title = "Defer remaining steps until the API is reachable"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["End the run as unfinished. Once the API answers, the same command does the remaining steps."]
+    description = ("End the run as unfinished. Once the API answers, the same command does the remaining steps.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Return for each host what is done and what is not."""

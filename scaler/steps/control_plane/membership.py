@@ -9,16 +9,15 @@ from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import membership
-from scaler.steps.base import NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, without
 from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
-    from scaler.model.inventory import Host, Settings
+    from scaler.model.inventory import Host
     from scaler.plan.membership import MembershipRow, MembershipTable
-    from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
 
@@ -81,20 +80,16 @@ def _backends(
 SECONDS = 20.0
 
 
-class MembershipConsistent(NoUndo):
+class MembershipConsistent(FixedDescription, NoUndo):
     """Ensure that control-plane membership is consistent, and that etcd has no learner."""
 
     title = "Verify control-plane membership"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            (
-                "Verify that etcd's voting members, the masters, the load balancer backends and --etcd-servers "
-                "match the inventory, and that etcd has no learner."
-            )
-        ]
+    description = (
+        (
+            "Verify that etcd's voting members, the masters, the load balancer backends and --etcd-servers "
+            "match the inventory, and that etcd has no learner."
+        ),
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Read the membership until it is consistent, for at most SECONDS; skip what was left for later."""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.facts import running
-from scaler.steps.base import run_playbook, without
+from scaler.steps.base import FixedDescription, run_playbook, without
 from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.etcd.health import client_urls, peer_url
@@ -19,26 +19,21 @@ from scaler.steps.load_balancers.backends import enable_if_ready, forget_removed
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 
-class ApiServersRestarted:
+class ApiServersRestarted(FixedDescription):
     """Ensure that each API server's ``--etcd-servers`` has every voting member, in any order."""
 
     title = "Restart API servers with new --etcd-servers"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            (
-                "On each master that stays and has another list: disable it in the load balancers, restart its API "
-                "server, wait until it is ready, and enable it again."
-            )
-        ]
+    description = (
+        (
+            "On each master that stays and has another list: disable it in the load balancers, restart its API "
+            "server, wait until it is ready, and enable it again."
+        ),
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Restart the API servers that run with another list."""

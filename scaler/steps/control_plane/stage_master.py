@@ -12,7 +12,7 @@ from scaler.gateways.ssh import https, on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import choose
 from scaler.pki import names
-from scaler.steps.base import failures_on, without
+from scaler.steps.base import failures_on, must_run, without
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, reset_host
 
 if TYPE_CHECKING:
@@ -67,10 +67,8 @@ def _gets_member(context: StepContext) -> bool:
 def _must_have_all_names(context: StepContext, host: Host) -> None:
     group: Group = "etcd" if context.plan.adds_to == "etcd" else "masters"
     for path, required in context.installer.masters.required_names(context.cluster, host, group).items():
-        result = context.ssh.run(host, ["cat", path])
-        if result.status != 0:
-            raise StepError(f"{host.name}: {path} cannot be read: {result.err.strip()}")
-        missing = names.missing(result.out.encode(), required)
+        pem = must_run(context, host, ["cat", path], failed=f"{host.name}: {path} cannot be read")
+        missing = names.missing(pem.encode(), required)
         if missing:
             raise StepError(
                 f"{host.name}: {path} does not carry {', '.join(missing)}",

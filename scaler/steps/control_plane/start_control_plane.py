@@ -9,7 +9,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
 from scaler.gateways.timeouts import limit_text
 from scaler.install.masters import COMPONENTS
-from scaler.steps.base import NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
@@ -21,25 +21,20 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.drivers.lb import Balancer
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 HEALTHY_SECONDS = 60.0
 
 
-class ControlPlaneStarted(NoUndo):
+class ControlPlaneStarted(FixedDescription, NoUndo):
     """Ensure that the API server is ready, with the local etcd member first, and the controllers on it are healthy."""
 
     title = "Start the control plane"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Start the API server with the local member first in --etcd-servers, and wait until it is ready.",
-            "Start the controller manager and the scheduler, and wait until they are healthy.",
-        ]
+    description = (
+        "Start the API server with the local member first in --etcd-servers, and wait until it is ready.",
+        "Start the controller manager and the scheduler, and wait until they are healthy.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the units that do not run, and wait for them; an API server that runs correctly is not restarted."""

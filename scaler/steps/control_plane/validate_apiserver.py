@@ -13,7 +13,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import https
-from scaler.steps.base import failures_on, without
+from scaler.steps.base import FixedDescription, failures_on, must_run, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_members
@@ -23,28 +23,23 @@ from scaler.steps.workers import send_ahead
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 NAMESPACE = "kube-system"
 
 
-class ApiserverValidated:
+class ApiserverValidated(FixedDescription):
     """Ensure that the API server is ready, set up like the others, reachable by every name, and reads and writes."""
 
     title = "Test-start the API server"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Start the API server against the voting members of etcd, outside the load balancers, until it is ready.",
-            "Compare its flags, environment, files and certificate names with those of the running masters.",
-            "Test TLS under each of its names, and from each master and load balancer.",
-            "Create a ConfigMap through it, read that through the API endpoint, and delete it.",
-        ]
+    description = (
+        "Start the API server against the voting members of etcd, outside the load balancers, until it is ready.",
+        "Compare its flags, environment, files and certificate names with those of the running masters.",
+        "Test TLS under each of its names, and from each master and load balancer.",
+        "Create a ConfigMap through it, read that through the API endpoint, and delete it.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the API servers and test them, in parallel."""
@@ -69,9 +64,13 @@ class ApiserverValidated:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop it with SIGTERM, so that it removes its address from the Service ``kubernetes`` itself."""
-        result = context.ssh.run(host, ["systemctl", "disable", "--now", APISERVER], timeout=120)
-        if result.status != 0:
-            raise StepError(f"{host.name}: its API server does not stop: {result.err.strip()}")
+        must_run(
+            context,
+            host,
+            ["systemctl", "disable", "--now", APISERVER],
+            failed=f"{host.name}: its API server does not stop",
+            timeout=120,
+        )
         if _becomes_node(context, host):
             send_ahead.undo(context, host)
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
 from scaler.gateways.kube import nodes, pods
 from scaler.steps import units
+from scaler.steps.base import must_run
 from scaler.steps.workers import stop_kubelets
 
 if TYPE_CHECKING:
@@ -58,9 +58,13 @@ class BrokenNode:
             units.stop(context, host, *stop_kubelets.units_of(context, host))
             self._stopped = True
         words = [f"{self._signal(pod)}:{pod.metadata.uid}" for pod in evicted]
-        result = context.ssh.run(host, ["sh", "-c", _TERMINATE, "terminate", *words], timeout=120)
-        if result.status != 0:
-            raise StepError(f"its pods cannot be terminated: {result.err.strip()}")
+        must_run(
+            context,
+            host,
+            ["sh", "-c", _TERMINATE, "terminate", *words],
+            failed="its pods cannot be terminated",
+            timeout=120,
+        )
         pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in result.out.split()])
 
     def undo(self) -> None:

@@ -8,7 +8,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.install.installer import node_installer
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same, not_planned
 from scaler.steps.workers import kept_marks
 
@@ -16,21 +16,17 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Settings, Subject
-    from scaler.plan.plan import AnyPlan, Plan
+    from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
     from scaler.steps.context import Failures, RunContext
 
 
-class CordonNodes:
+class CordonNodes(FixedDescription):
     """Ensure that the nodes are cordoned; an annotation marks those that scaler cordoned."""
 
     title = "Cordon nodes"
     commits = ""
-
-    def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Cordon the node, so that no new pod is scheduled on it."]
+    description = ("Cordon the node, so that no new pod is scheduled on it.",)
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Annotate and cordon the nodes; those that an operator has already cordoned stay as they are."""

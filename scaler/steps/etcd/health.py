@@ -12,7 +12,7 @@ from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
 from scaler.model.run_state import RunState
 from scaler.plan import quorum
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
@@ -20,8 +20,7 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.gateways.etcd import Etcd
     from scaler.model.etcd import EtcdState, Member
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 
@@ -305,15 +304,11 @@ def data_difference(etcd: Etcd, state: EtcdState) -> str:
     return ""
 
 
-class WaitForEtcd(NoUndo):
+class WaitForEtcd(FixedDescription, NoUndo):
     """Ensure that all voting members are healthy and in sync, with one leader, no alarm and no learner of others."""
 
     title = "Wait for etcd to be stable"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [f"Wait until all voting members have been healthy for {HOLD_SECONDS:g} s without an election."]
+    description = (f"Wait until all voting members have been healthy for {HOLD_SECONDS:g} s without an election.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""

@@ -15,7 +15,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text, scaled, scaled_int
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.etcd.health import converge, peer_url
 
 if TYPE_CHECKING:
@@ -23,8 +23,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import SshResult
     from scaler.model.etcd import EtcdState, Member
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 
@@ -121,18 +120,14 @@ def _run_on_all(context: StepContext, hosts: Sequence[Host], script: str, name: 
     return "; ".join(f"{host}: {why}" for host, why in reasons.items())
 
 
-class MoveEtcdLeader(NoUndo):
+class MoveEtcdLeader(FixedDescription, NoUndo):
     """Ensure that the leader is a healthy voting member that stays."""
 
     title = "Move etcd's leader"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "If the host is etcd's leader, move the leadership to the most up-to-date healthy member.",
-            "Pause the API servers for a quarter of a second meanwhile, so that no write is dropped.",
-        ]
+    description = (
+        "If the host is etcd's leader, move the leadership to the most up-to-date healthy member.",
+        "Pause the API servers for a quarter of a second meanwhile, so that no write is dropped.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Move the leadership, and verify that the leader has changed."""

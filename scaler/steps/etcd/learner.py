@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.run_state import RunState
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo, must_run
 from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
 from scaler.steps.etcd.health import converge, peer_url
 from scaler.steps.units import log_excerpt
@@ -56,21 +56,21 @@ def restore_start_timeout(context: StepContext, host: Host) -> None:
 
 
 def _set_start_timeout(context: StepContext, host: Host, script: str) -> None:
-    result = context.ssh.run(host, ["sh", "-c", script], timeout=60)
-    if result.status != 0:
-        raise StepError(f"{host.name}: cannot set the start timeout of {ETCD_UNIT}: {result.err.strip()}")
+    must_run(
+        context,
+        host,
+        ["sh", "-c", script],
+        failed=f"{host.name}: cannot set the start timeout of {ETCD_UNIT}",
+        timeout=60,
+    )
 
 
-class AddLearner:
+class AddLearner(FixedDescription):
     """Ensure that the member list has exactly one learner, with the host's peer URL, and the journal has its ID."""
 
     title = "Add the member to etcd as a learner"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Add the host to etcd as a learner, and record its ID in the journal."]
+    description = ("Add the host to etcd as a learner, and record its ID in the journal.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Add the learner, unless a run of scaler already did; after an error, the member list shows the result."""

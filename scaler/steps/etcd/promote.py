@@ -14,7 +14,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts.running import ETCD
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd import health
@@ -136,7 +136,7 @@ class _CatchUp:
 WAIT_FOR_LEARNER = WaitForLearner()
 
 
-class PromoteMember(NoUndo):
+class PromoteMember(FixedDescription, NoUndo):
     """Ensure that the member list and the member itself report a voting member."""
 
     title = "Promote the learner"
@@ -144,14 +144,10 @@ class PromoteMember(NoUndo):
         "it is a voting member of etcd, which is never removed automatically; its files and its member stay. "
         "Run the same command again: it continues from the cluster's state"
     )
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Compare the learner's settings with those of the voting members, and its quota with the database's size.",
-            "Promote the learner to a voting member. From here on nothing is rolled back.",
-        ]
+    description = (
+        "Compare the learner's settings with those of the voting members, and its quota with the database's size.",
+        "Promote the learner to a voting member. From here on nothing is rolled back.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Promote the learner, and wait until etcd is stable."""

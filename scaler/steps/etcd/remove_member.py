@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import quorum
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd.health import converge, peer_url, quorum_members, report_quorum, time_two_voters
 from scaler.steps.units import stop
@@ -20,8 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.etcd import EtcdState, Member
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 
@@ -30,7 +29,7 @@ if TYPE_CHECKING:
 SECONDS = 60.0
 
 
-class RemoveMember:
+class RemoveMember(FixedDescription):
     """Ensure that no member that stays lists the removed one, and that the healthy voting members are a quorum."""
 
     title = "Remove the etcd member"
@@ -38,14 +37,10 @@ class RemoveMember:
         "its member was removed from etcd, which is never rolled back automatically. "
         "Run the same command again: it continues from the cluster's state"
     )
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Check the quorum again, remove the member, and wait until no other member lists it.",
-            "From here on nothing is rolled back.",
-        ]
+    description = (
+        "Check the quorum again, remove the member, and wait until no other member lists it.",
+        "From here on nothing is rolled back.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Remove one member at a time, and check the quorum before each."""
@@ -101,18 +96,14 @@ def _lists(context: StepContext, voter: Member, url: str) -> bool:
 REMOVE_MEMBER = RemoveMember()
 
 
-class StopMember(NoUndo):
+class StopMember(FixedDescription, NoUndo):
     """Ensure that etcd is stopped and disabled on the host.
 
     Only a later step deletes its data, and only because the member list no longer has the member.
     """
 
     title = "Stop etcd"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Check again that the member is removed, then stop and disable etcd on the host."]
+    description = ("Check again that the member is removed, then stop and disable etcd on the host.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Verify that the member list no longer has the member, then stop etcd."""

@@ -15,13 +15,12 @@ from scaler.gateways.ssh import LostError, is_away
 from scaler.gateways.timeouts import Exact
 from scaler.model.run_state import RunState
 from scaler.preflight import refusals, warnings_in
-from scaler.steps.base import NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 # The key in a run's measures of the hosts that did not boot, or then failed preflight: others can take their place.
@@ -34,16 +33,12 @@ _POWERED_ON = RunState[set[str]](
 )
 
 
-class PowerOnHosts:
+class PowerOnHosts(FixedDescription):
     """Ensure that the hosts have booted and answer SSH."""
 
     title = "Power on hosts"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Power on the host if it is off. Wait until SSH answers, at most for its power_timeout."]
+    description = ("Power on the host if it is off. Wait until SSH answers, at most for its power_timeout.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Switch all hosts on first, then wait for them."""
@@ -59,15 +54,11 @@ class PowerOnHosts:
                 POWER_OFF_HOSTS.apply(context, [host])
 
 
-class RunPreflight(NoUndo):
+class RunPreflight(FixedDescription, NoUndo):
     """Ensure that the hosts pass preflight, which could not run on all of them before the plan."""
 
     title = "Run preflight"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Run the preflight checks of a new worker."]
+    description = ("Run the preflight checks of a new worker.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Check all hosts, also those that were running: two of them may have the same identity."""
@@ -80,15 +71,11 @@ class RunPreflight(NoUndo):
         return _unusable(context, refusals(helpful))
 
 
-class PowerOffHosts(NoUndo):
+class PowerOffHosts(FixedDescription, NoUndo):
     """Ensure that the hosts on standby with ``standby_power: off`` are off; a failure is left for later."""
 
     title = "Shut down hosts"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off."]
+    description = ("Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Shut down the hosts as the inventory has them now: one may have got another role since the plan."""

@@ -9,30 +9,27 @@ from scaler.errors import StepError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import ObjectChangedError, nodes, pods, resources
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import failures_on
+from scaler.steps.base import FixedDescription, failures_on
 from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "value": "scaler", "effect": "NoExecute"}
 _SECONDS = 60.0
 
 
-class ReleaseVolumes:
+class ReleaseVolumes(FixedDescription):
     """Ensure that Kubernetes detaches the nodes' volumes without waiting for their kubelets."""
 
     title = "Release volumes"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Check again that the host is off. Taint its Node as out of service, and wait for volumes to detach."]
+    description = (
+        "Check again that the host is off. Taint its Node as out of service, and wait for volumes to detach.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Release the volumes of each host that is still off."""

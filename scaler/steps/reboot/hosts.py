@@ -19,7 +19,7 @@ from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
 from scaler.plan.recipes.reboot import REPAIR, REPAIRED_ANNOTATION
-from scaler.steps.base import NoUndo, failures_on
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.etcd.health import converge
 from scaler.steps.reboot.service import must_be_spared
 from scaler.steps.units import failing_units
@@ -220,15 +220,11 @@ def _wait(context: StepContext, host: Host) -> None:
 WAIT_FOR_BOOT = WaitForBoot()
 
 
-class FenceHosts(NoUndo):
+class FenceHosts(FixedDescription, NoUndo):
     """Ensure that the BMC of each host reports it as off."""
 
     title = "Cut the power"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Switch the host off without a shutdown, so that its pods cannot run twice."]
+    description = ("Switch the host off without a shutdown, so that its pods cannot run twice.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Switch all hosts off."""

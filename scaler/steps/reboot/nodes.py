@@ -8,7 +8,7 @@ from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import Exact
 from scaler.plan.plan import Drain
-from scaler.steps.base import NoUndo, failures_on
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
 from scaler.steps.drain.evicted import EVICTED, forget_hint
 from scaler.steps.etcd.health import converge
@@ -17,8 +17,7 @@ from scaler.steps.host_identity import LEAVING_ANNOTATION
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings, Subject
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host, Subject
     from scaler.steps.base import Failures, StepContext
 
 
@@ -44,15 +43,13 @@ class CordonForReboot(CordonNodes):
 CORDON_FOR_REBOOT = CordonForReboot()
 
 
-class UncordonAfterReboot(NoUndo):
+class UncordonAfterReboot(FixedDescription, NoUndo):
     """Ensure that the nodes take pods again, and that pods which waited for them are Ready before the next drain."""
 
     title = "Uncordon nodes"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Uncordon the node if scaler cordoned it. Wait until its workloads have as many Ready pods as before."]
+    description = (
+        "Uncordon the node if scaler cordoned it. Wait until its workloads have as many Ready pods as before.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon all nodes, then wait for each one's workloads."""

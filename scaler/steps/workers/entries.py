@@ -15,7 +15,7 @@ from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
-from scaler.steps.base import NoUndo
+from scaler.steps.base import NoUndo, must_run
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -96,9 +96,12 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
         except ValueError:
             raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
         change = ["replace", cidr] if cidr else ["flush", "root", network]
-        result = context.ssh.run(host, ["ip", *["-6"] * (":" in address), "route", *change, "via", address])
-        if result.status != 0:
-            raise StepError(f"the route via {address} cannot be changed: {result.err.strip()}")
+        must_run(
+            context,
+            host,
+            ["ip", *["-6"] * (":" in address), "route", *change, "via", address],
+            failed=f"the route via {address} cannot be changed",
+        )
     if new != old:
         host_files.replace(
             context.ssh, host, host_files.FileChange(entries.file, old, new), then="systemctl daemon-reload"

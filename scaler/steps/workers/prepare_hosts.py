@@ -9,14 +9,13 @@ from scaler.errors import StepError
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.plan.recipes import prepare_hosts
-from scaler.steps.base import NoUndo, failures_on
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
+    from scaler.model.inventory import Host
     from scaler.model.preparation import Preparation
-    from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
 # On a new machine, automatic updates may hold the package manager's lock for minutes.
@@ -30,15 +29,11 @@ class _Result(Value):
     output: str = ""
 
 
-class PrepareHosts(NoUndo):
+class PrepareHosts(FixedDescription, NoUndo):
     """Ensure that the hosts pass the preflight checks that asked for a preparation."""
 
     title = "Prepare hosts"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Install packages and turn swap off, as listed for the host. Repeat the checks that asked for it."]
+    description = ("Install packages and turn swap off, as listed for the host. Repeat the checks that asked for it.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Prepare all hosts in parallel."""

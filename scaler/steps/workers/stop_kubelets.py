@@ -7,28 +7,24 @@ from typing import TYPE_CHECKING
 from scaler.facts import node_parts
 from scaler.gateways.ssh import on_each
 from scaler.steps import units
+from scaler.steps.context import FixedDescription
 from scaler.steps.host_identity import is_detached
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 UNITS = ("kubelet.service", "kube-proxy.service")
 
 
-class StopKubelets:
+class StopKubelets(FixedDescription):
     """Ensure that kubelet and kube-proxy are stopped, and do not start after a reboot."""
 
     title = "Stop the kubelets"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Stop and disable kubelet and kube-proxy, so that the node does not register itself again."]
+    description = ("Stop and disable kubelet and kube-proxy, so that the node does not register itself again.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop the units on all hosts in parallel, except permanently lost ones."""
