@@ -16,7 +16,7 @@ from scaler.steps.workers.smoke_tests import clean_up, describe_namespace
 from scaler.verify import checks
 from scaler.verify.checks import ClusterFeatures
 from scaler.verify.namespace import RefusedError, ScratchNamespace
-from scaler.verify.peers import candidates
+from scaler.verify.peers import PROBE_SECONDS, candidates, kubelet_fault
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
@@ -94,10 +94,10 @@ def _approve_requests(context: StepContext, names: Sequence[str]) -> None:
 def _why_unusable(context: StepContext, node: Node) -> str:
     if not node.ready:
         return f"is not Ready: {node.why_not_ready}"
-    error = catch_error(lambda: context.kube.within(5).probe_kubelet(node.name))
-    return (
-        f"does not answer the API servers: {error.message}" if error and not isinstance(error, ForbiddenError) else ""
-    )
+    error = catch_error(lambda: context.kube.within(PROBE_SECONDS).probe_kubelet(node.name))
+    if error is None or isinstance(error, ForbiddenError):
+        return ""
+    return f"has a kubelet that does not answer: {kubelet_fault(error)}"
 
 
 def _run_pod(context: StepContext, node: str) -> str:

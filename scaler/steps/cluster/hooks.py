@@ -79,7 +79,7 @@ def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Ite
         request = _request(context, action, host)
         for hook in hooks:
             status, why = None, broken.get(hook, "")
-            context.say(f"{host.name}: hook {hook.name}")
+            context.say(f"{host.name}: running hook {hook.name}")
             try:
                 if not why:
                     directory = context.cluster.directory

@@ -30,8 +30,8 @@ class ApiServersRestarted(FixedDescription):
     commits = ""
     description = (
         (
-            "On each master that stays and has another list: disable it in the load balancers, restart its API "
-            "server, wait until it is ready, and enable it again."
+            "On each master whose --etcd-servers changes, one at a time: disable its load balancer backend, "
+            "restart its API server, wait until the API server is ready, and enable the backend again."
         ),
     )
 

@@ -38,7 +38,7 @@ class MasterStaged:
         """Describe what the step will do."""
         return [
             *choose(settings).masters.describe_files(plan, settings),
-            "Test TLS with them, both ways, on 2379 and 2380 between the host and each present or new member of etcd.",
+            "Test TLS with the new certificates between the host and each etcd member, both ways, on 2379 and 2380.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

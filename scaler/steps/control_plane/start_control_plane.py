@@ -32,7 +32,7 @@ class ControlPlaneStarted(FixedDescription, NoUndo):
 
     title = "Start the control plane"
     description = (
-        "Start the API server with the local member first in --etcd-servers, and wait until it is ready.",
+        "Start the API server with the host's etcd member first in --etcd-servers, and wait until it is ready.",
         "Start the controller manager and the scheduler, and wait until they are healthy.",
     )
 

@@ -35,10 +35,10 @@ class ApiserverValidated(FixedDescription):
     title = "Test-start the API server"
     commits = ""
     description = (
-        "Start the API server against the voting members of etcd, outside the load balancers, until it is ready.",
+        "Start the API server with etcd's voting members, and wait until it is ready. No load balancer uses it yet.",
         "Compare its flags, environment, files and certificate names with those of the running masters.",
-        "Test TLS under each of its names, and from each master and load balancer.",
-        "Create a ConfigMap through it, read that through the API endpoint, and delete it.",
+        "Test TLS to the API server under each of its names, and from each master and load balancer.",
+        "Create a ConfigMap through the new API server, read it through the API endpoint, and delete it.",
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

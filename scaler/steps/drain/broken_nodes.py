@@ -58,14 +58,9 @@ class BrokenNode:
             units.stop(context, host, *stop_kubelets.units_of(context, host))
             self._stopped = True
         words = [f"{self._signal(pod)}:{pod.metadata.uid}" for pod in evicted]
-        must_run(
-            context,
-            host,
-            ["sh", "-c", _TERMINATE, "terminate", *words],
-            failed="its pods cannot be terminated",
-            timeout=120,
-        )
-        pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in result.out.split()])
+        argv = ["sh", "-c", _TERMINATE, "terminate", *words]
+        ended = must_run(context, host, argv, failed="its pods cannot be terminated", timeout=120).split()
+        pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in ended])
 
     def undo(self) -> None:
         """Start what was stopped, since the node stays."""

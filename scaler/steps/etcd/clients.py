@@ -27,7 +27,7 @@ class UpdateEtcdClients:
         """Describe what the step will do."""
         del plan
         return [
-            f"Write the voting members that stay into the ConfigMap of {settings.cni}.",
+            f"Write the new list of etcd's voting members into the ConfigMap of {settings.cni}.",
             "Restart the pods that read the list, and wait until they are Ready, except on nodes that are down.",
         ]
 

@@ -279,7 +279,9 @@ def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) 
     """Record ``fact`` in the journal with the size of etcd after a change, and report that size."""
     count = len(state.voting_members)
     context.note({**fact, "voters": count, "quorum": quorum.quorum(count)})
-    context.say(f"{count} voting members, quorum {quorum.quorum(count)}: {quorum.tolerance(count)} may fail")
+    context.say(
+        f"etcd's voting members: {count}, quorum: {quorum.quorum(count)}, failures tolerated: {quorum.tolerance(count)}"
+    )
 
 
 def client_urls(members: Sequence[Member], first: Host | None = None) -> list[str]:

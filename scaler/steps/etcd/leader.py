@@ -148,7 +148,7 @@ def _move(context: StepContext, host: Host) -> str:
     if leader is None:
         return "the voting members do not agree on a leader"
     successor = _successor(context, state, own)
-    context.say(f"{own.called} leads; {successor.called} takes over")
+    context.say(f"moving etcd's leadership from {own.called} to {successor.called}")
     context.note({"intent": "move leader", "from": own.hex, "to": successor.hex})
     with pause_api_servers(context, context.plan.reachable(context.masters)):
         context.etcd.move_leader(own, successor)

@@ -167,7 +167,7 @@ class StartLearner(NoUndo):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return [f"Start etcd, and wait up to {scaled(START_SECONDS):g} s until the member list has its name."]
+        return [f"Start etcd, and wait up to {scaled(START_SECONDS):g} s until the learner is listed as started."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write etcd's configuration, start the unit, and wait for the member's name."""
@@ -187,7 +187,7 @@ def _why_unstarted(context: StepContext, host: Host) -> str:
     member = _find_member(context, peer_url(host))
     if member is None:
         return "it is no longer in etcd's list"
-    return "" if member.name else "the list has no name for it"
+    return "" if member.name else "etcd lists it as unstarted"
 
 
 START_LEARNER = StartLearner()

@@ -55,7 +55,7 @@ class WaitForLearner(NoUndo):
         del plan
         return [
             "Wait until the learner's raft index is close to the leader's in three samples in a row.",
-            f"Roll back if it neither applies entries nor writes to its disk for {settings.etcd_stall_seconds} s.",
+            f"Roll back if the learner applies no entries and writes no data for {settings.etcd_stall_seconds} s.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -120,7 +120,7 @@ class _CatchUp:
         self._leader_index = theirs.raft_index
         near = behind <= max(MAX_LAG, one_second)
         self._close_samples = self._close_samples + 1 if near else 0
-        self._context.say(f"{self._host.name}: {max(behind, 0)} entries behind {leader.called}")
+        self._context.say(f"{self._host.name}: {max(behind, 0)} raft entries behind {leader.called}")
         return f"{behind} entries behind the leader"
 
     def _check_writes(self, size: int) -> str:

@@ -138,7 +138,11 @@ def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str
         where = f"the load balancer on each worker{masters}, one first and then in batches"
     files = ", ".join(plan.balancer_files) or lb.driver_for(settings.loadbalancer).configuration
     edit = [f"Change only the lines that name masters in {files}; changes made by hand are kept."] if files else []
-    return [f"Validate and reload {where}.", f"Wait until {masters_up} and the API answers through it.", *edit]
+    return [
+        f"Validate and reload {where}.",
+        f"Wait until {masters_up} and the API answers through the load balancer.",
+        *edit,
+    ]
 
 
 def vip_holder_last(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:
@@ -161,7 +165,7 @@ def must_serve(
     *,
     enabled: Host | None = None,
 ) -> None:
-    """Wait until the load balancer's backends are exactly ``masters``, and the API answers through it.
+    """Wait until the load balancer's backends are exactly ``masters``, and the API answers through the load balancer.
 
     All must be up, except those known to be ``down``, and leaving ones: a broken API server is a reason to remove one.
     If only one master was ``enabled``, the other backends may be stale.

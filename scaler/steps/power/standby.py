@@ -38,7 +38,7 @@ class PowerOnHosts(FixedDescription):
 
     title = "Power on hosts"
     commits = ""
-    description = ("Power on the host if it is off. Wait until SSH answers, at most for its power_timeout.",)
+    description = ("Power on the host if it is off. Wait until SSH answers, for at most the host's power_timeout.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Switch all hosts on first, then wait for them."""

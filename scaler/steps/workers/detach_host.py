@@ -129,25 +129,29 @@ def _outermost(paths: Iterable[str]) -> tuple[str, ...]:
     return tuple(path for path in every if every.keys().isdisjoint(map(str, PurePosixPath(path).parents)))
 
 
-def report_leftovers(context: StepContext, name: str, found: Detached, run: HostRun) -> None:
-    """Report the credentials and services that stay on host ``name``, and what prevents it from joining again."""
+def report_leftovers(context: StepContext, name: str, found: Detached, run: HostRun, etcd_advice: str) -> None:
+    """Report what the operator has to delete or stop on host ``name``: one task per line, the most urgent first."""
     context.later.pop(name, None)
-    left = found.credentials.others
+    left, ca_keys = found.credentials.others, found.credentials.ca_keys
     reported = [result for result in run.results.values() if "leftovers" in result]
     output: Mapping[str, Any] = reported[0] if reported else {"leftovers": [], "routes": []}
     routes = dict.fromkeys(text for text, _ in overlapping(output["routes"], context.cluster.settings))
     leftovers = [*output["leftovers"], *(f"route {text}" for text in routes)]
-    if not (found.parts.units or left or leftovers or found.services):
+    if not (found.parts.units or left or leftovers or found.services or etcd_advice):
         return
-    lines = ["another installer set it up, so its other files stay"]
+    lines = [
+        f"the host still has a CA key: delete {each.path} ({each.gives}), once you have another copy"
+        for each in ca_keys
+    ]
+    lines += filter(None, ["another installer set up the host, so scaler left its other files", etcd_advice])
+    lines += [f"delete {each.path} ({each.gives})" for each in left if each not in ca_keys]
     if left:
-        lines.append(f"delete these credentials: {', '.join(f'{each.path} ({each.gives})' for each in left)}")
         context.measures.setdefault("credentials_left", {})[name] = [each._asdict() for each in left]
     if found.services:
         lines.append(f"stop and disable these services, unless something else needs them: {', '.join(found.services)}")
     if leftovers:
         lines.append(f"before you add {name} again, remove: {', '.join(leftovers)}; then restart its container runtime")
-    context.postpone(name, "; ".join(lines))
+    context.postpone(name, ";\n  ".join(lines))
 
 
 def report_member(context: StepContext, host: Host) -> None:

@@ -118,11 +118,13 @@ class AddEntries:
         """Describe what the step will do."""
         del settings
         entries = plan.entries or NodeEntries()
-        lines = ["Add its own name, the existing nodes and the reference node's entries to its /etc/hosts."]
+        lines = ["Add the new node, the existing nodes and the reference node's entries to /etc/hosts on the host."]
         if entries.names_on:
-            lines.append(f"Add its name to /etc/hosts on {', '.join(entries.names_on)}.")
+            lines.append(f"Add the new node to /etc/hosts on {', '.join(entries.names_on)}.")
         if entries.routes_on:
-            lines.append(f"Set the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
+            lines.append(
+                f"Add a route to the node's pod CIDR on {', '.join(entries.routes_on)}; save it in {entries.file}."
+            )
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

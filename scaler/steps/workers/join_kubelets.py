@@ -44,7 +44,7 @@ class JoinKubelets:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        approval = "Approve the kubelet's certificate requests, if they are exactly its own."
+        approval = "Approve the kubelet's certificate requests, if they have only this node's name and addresses."
         return [*([approval] if node_installer(plan).sends_requests else []), "Wait until the node is Ready."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

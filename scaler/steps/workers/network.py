@@ -50,7 +50,7 @@ class JoinNetwork:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [f"Create the objects of {settings.cni} for the node, and wait until it reports the node as ready."]
+        return [f"Register the node with the CNI ({settings.cni}), and wait until the node's pod network is ready."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Create missing objects, then wait until the CNI is ready on every node."""

@@ -33,7 +33,7 @@ class PrepareHosts(FixedDescription, NoUndo):
     """Ensure that the hosts pass the preflight checks that asked for a preparation."""
 
     title = "Prepare hosts"
-    description = ("Install packages and turn swap off, as listed for the host. Repeat the checks that asked for it.",)
+    description = ("Install packages and turn swap off, as listed for the host. Repeat the related preflight checks.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Prepare all hosts in parallel."""

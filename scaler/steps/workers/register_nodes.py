@@ -46,13 +46,13 @@ class RegisterNodes:
         if _runs_operator(plan, settings):
             lines = ["Create the Node object, without a cordon: the CNI's operator must run on the first node."]
         if startup_taint.candidates(plan):
-            lines.append("A node of a pool gets a startup taint in place of the cordon, if its network tolerates that.")
+            lines.append("A node of a pool gets a startup taint in place of the cordon, if the CNI tolerates it.")
         if _needs_cidr(plan, settings):
-            lines.append(f"Wait until it has a pod CIDR out of {settings.pod_cidr}.")
+            lines.append(f"Wait until the node has a pod CIDR from {settings.pod_cidr}.")
         lines += [f"{name} gets the pod CIDR {cidr}." for name, cidr in node_installer(plan).pod_cidrs.items()]
         for host in plan.hosts:
             words = _marks(plan, settings, host).words
-            lines += [f"{host.name} carries {', '.join(words)}."] if words else []
+            lines += [f"Set on the Node {host.name}: {', '.join(words)}."] if words else []
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -84,6 +84,7 @@ class ResetHosts(NoUndo):
         }
         for name, found in detached.items():
             variables[name]["scaler_detach"] = found.variables
+        etcd_advice = _data_left(context) if plan.removes_from == "etcd" or context.own_etcd else ""
         for group in _RESET_AS[plan.removes_from or "workers"]:
             left = [host for host in existing if host.name not in failures]
             left = _with_load_balancer(context, left) if group == "loadbalancers" else left
@@ -92,10 +93,11 @@ class ResetHosts(NoUndo):
                 run_playbook(context, _PLAYBOOKS[group], group, left, variables, results=results) if left else {}
             )
             for name in detached.keys() - failures.keys() if group == "workers" else ():
-                detach_host.report_leftovers(context, name, detached[name], results[name])
+                detach_host.report_leftovers(context, name, detached[name], results[name], etcd_advice)
         for host in existing:
-            if (data := _data_left(context)) and not recorded_identity(plan, host.name).receipt:
-                context.postpone(host.name, data)
+            reported = host.name in detached and plan.removes_from != "etcd"
+            if etcd_advice and not (reported or recorded_identity(plan, host.name).receipt):
+                context.postpone(host.name, etcd_advice)
                 if plan.removes_from == "etcd" and host.name not in failures:
                     detach_host.report_member(context, host)
         return failures

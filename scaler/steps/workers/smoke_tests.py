@@ -42,7 +42,7 @@ def describe_smoke_tests(image: str, site: VerifyPods) -> str:
     """Describe what the smoke tests will do on each node."""
     lines = (check for check in checks.checks() if isinstance(check, checks.ShellCheck))
     names = ", ".join(check.name for check in lines if check not in dual_stack.CHECKS)
-    return f"Start a pod of {image} on it {describe_namespace(site)}; check logs, {names}, in each IP family."
+    return f"Start a pod of {image} on the node {describe_namespace(site)}. Check in each IP family: logs, {names}."
 
 
 def run_smoke_tests(

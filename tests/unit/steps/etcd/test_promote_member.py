@@ -41,7 +41,7 @@ def test_the_learner_is_promoted_and_the_new_quorum_is_reported_and_recorded(the
     there.context.note = noted.append
     assert STEP.apply(there.context, [M2]) == {}
     assert there.etcd.voters == ["m1", "m2"]
-    assert there.fakes.said[-1] == "2 voting members, quorum 2: 0 may fail"
+    assert there.fakes.said[-1] == "etcd's voting members: 2, quorum: 2, failures tolerated: 0"
     assert noted[-1] == {"voter": "m2", "voters": 2, "quorum": 2}
     assert "intent" in noted[0]
 

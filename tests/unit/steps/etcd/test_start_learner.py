@@ -79,7 +79,7 @@ def test_a_running_unit_whose_member_does_not_join_is_reported_with_the_log(ther
     there.fakes.ssh.machines["m2"].log = "panic: freepages"
     with pytest.raises(StepError) as caught:
         STEP.apply(there.context, [M2])
-    assert "has not started after 30 s (timeout_factor=1): the list has no name for it" in caught.value.message
+    assert "has not started after 30 s (timeout_factor=1): etcd lists it as unstarted" in caught.value.message
     assert "journalctl -u etcd.service on m2: panic: freepages" in caught.value.message
 
 

@@ -77,8 +77,8 @@ def test_a_stalled_learner_fails_with_its_lag(there: FakeControlPlane) -> None:
 def test_the_lag_is_reported_as_progress(there: FakeControlPlane) -> None:
     goes_on(there, 4_000_000)
     STEP.apply(there.context, [M2])
-    assert there.fakes.said[0] == "m2: 10000000 entries behind m1"
-    assert there.fakes.said[-1] == "m2: 0 entries behind m1"
+    assert there.fakes.said[0] == "m2: 10000000 raft entries behind m1"
+    assert there.fakes.said[-1] == "m2: 0 raft entries behind m1"
 
 
 def test_a_leader_that_is_busy_is_followed_within_a_second_of_its_writes(there: FakeControlPlane) -> None:

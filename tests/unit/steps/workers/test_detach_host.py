@@ -15,9 +15,12 @@ from scaler.gateways.ansible.playbooks import HostRun
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
 from scaler.install.reference import stored
+from scaler.pki.certificates import new_ca
 from scaler.plan.plan import NodeEntries
 from scaler.steps.workers import reset_hosts, stop_kubelets
+from tests.fakes.context import hosts
 from tests.fakes.leaving import leaving
+from tests.messages import naming
 from tests.unit.install.reference.workers import model_of, worker
 
 if TYPE_CHECKING:
@@ -99,7 +102,7 @@ def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch
     assert given[0]["scaler_detach"]["credentials"] == [KUBECONFIG]
     assert fakes.context.measures["credentials_left"] == {"n1": [{"path": LEFT, "gives": "a private key"}]}
     text = fakes.context.later["n1"]
-    assert f"delete these credentials: {LEFT} (a private key)" in text
+    assert f"delete {LEFT} (a private key)" in text
     assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in text
 
 
@@ -169,6 +172,29 @@ def test_the_other_services_of_the_node_are_listed(tmp_path: Path, monkeypatch: 
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     assert "needs them: containerd.service, flanneld.service;" in fakes.context.later["n1"]
+
+
+@pytest.mark.parametrize("ran_etcd", [True, False])
+def test_a_removed_master_reports_its_ca_key_first_and_each_task_on_a_line(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, ran_etcd: bool
+) -> None:
+    fakes, admin = foreign(tmp_path), "/etc/kubernetes/ssl/admin-key.pem"
+    adopted(fakes, tmp_path, removes_from="masters", entries=NodeEntries())
+    cluster, ca = fakes.context.cluster, new_ca("kubernetes", fakes.clock.now())
+    fakes.context.installer = choose(cluster.settings.model_copy(update={"masters_from_reference": True}))
+    fakes.context.cluster = cluster.model_copy(update={"etcd": cluster.masters if ran_etcd else hosts("e1")})
+    files = {admin: ca.key.decode(), LEFT: ca.key.decode(), "/etc/kubernetes/ssl/ca.pem": ca.certificate.decode()}
+    found = SshResult(0, json.dumps({"files": files}), "")
+    fakes.ssh.programs.insert(0, lambda _host, argv, _: found if argv[-1] == "credentials.read" else None)
+    played(fakes, monkeypatch, "/etc/kubernetes")
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.context.later["n1"].splitlines() == [
+        naming("CA key", LEFT),
+        naming("another installer"),
+        *([naming("etcd", "Secrets")] if ran_etcd else []),
+        naming(admin),
+        naming("before you add n1 again", "/etc/kubernetes"),
+    ]
 
 
 def test_all_paths_that_keep_a_master_from_joining_again_are_searched(
