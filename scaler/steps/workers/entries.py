@@ -139,7 +139,8 @@ class AddEntries:
         for host in hosts:
             others = [line for line in shared if line.split()[1:2] != [host.name]]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        routes = _routes(context, hosts, context[POD_CIDRS])
+        pod_cidrs = context[POD_CIDRS]
+        routes = _routes(context, hosts, pod_cidrs)
         failures, new = _write_entries(context, names, routes_on, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures

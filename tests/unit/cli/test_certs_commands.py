@@ -10,11 +10,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.engine.journal import Journal
+from scaler.gateways.kube import Kube, NoAnswerError
 from scaler.model.certificates import HERE
 from scaler.pki import bundles
 from tests.certificates import with_end
 from tests.fakes.certificates import CertifiedCluster, certificates_of
 from tests.fakes.kubelets import serving_spec
+from tests.messages import naming
 from tests.unit.cli.test_add_master import invoke_cli, opened
 from tests.unit.engine.test_resume import KilledError
 
@@ -201,6 +203,16 @@ def test_a_node_that_is_not_ready_is_a_warning_and_a_kubelet_that_does_not_answe
     assert ["w1" in each for each in renew("w1", "--all")["warnings"]] == [True]
     cluster.fakes.kube.kubelet_fails = lambda _: "tls: internal error"
     assert list(renew("w2", "--all", code=9)["failed"]) == ["w2"]
+
+
+def test_a_silent_kubelet_is_not_blamed_on_the_api_server(build: Build, monkeypatch: pytest.MonkeyPatch) -> None:
+    def probe(_kube: Kube, _name: str) -> None:
+        raise NoAnswerError("no answer from 10.0.0.1:6443")
+
+    build(masters=1)
+    monkeypatch.setattr(Kube, "probe_kubelet", probe)
+    reason = renew("w2", "--all", code=9)["failed"]["w2"]
+    assert (reason, "10.0.0.1" in reason) == (naming("w2", "kubelet", "the host may be down"), False)
 
 
 def test_leaves_that_end_with_their_ca_are_not_renewed_every_night(build: Build) -> None:

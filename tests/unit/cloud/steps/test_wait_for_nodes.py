@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scaler.cloud import recipes
+from scaler.cloud.steps.wait_for_nodes import SIZE_OPERATION, SIZE_PROGRESS
 from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES as STEP
 from scaler.errors import CapacityError, CloudError, PartialError, QuotaError, ScalerError, StillGoingError
 from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
@@ -34,7 +35,8 @@ def failed(
     cloud = ShortCloud(kube, running)
     cloud.others = others
     plan = recipes.grow("prod", WEB.model_copy(update={"target": before}), 4)
-    step_context = context(cloud, plan, kube, operation=operation, progress=progress)
+    step_context = context(cloud, plan, kube)
+    step_context[SIZE_OPERATION], step_context[SIZE_PROGRESS] = operation, progress
     with pytest.raises(ScalerError) as raised:
         STEP.apply(step_context, plan.hosts)
     return raised.value
