@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
 from scaler.gateways.kube import nodes, pods
 from scaler.steps import units
+from scaler.steps.base import must_run
 from scaler.steps.workers import stop_kubelets
 
 if TYPE_CHECKING:
@@ -58,10 +58,9 @@ class BrokenNode:
             units.stop(context, host, *stop_kubelets.units_of(context, host))
             self._stopped = True
         words = [f"{self._signal(pod)}:{pod.metadata.uid}" for pod in evicted]
-        result = context.ssh.run(host, ["sh", "-c", _TERMINATE, "terminate", *words], timeout=120)
-        if result.status != 0:
-            raise StepError(f"its pods cannot be terminated: {result.err.strip()}")
-        pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in result.out.split()])
+        argv = ["sh", "-c", _TERMINATE, "terminate", *words]
+        ended = must_run(context, host, argv, failed="its pods cannot be terminated", timeout=120).split()
+        pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in ended])
 
     def undo(self) -> None:
         """Start what was stopped, since the node stays."""

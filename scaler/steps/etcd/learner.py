@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.steps.base import NoUndo
-from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts
+from scaler.model.run_state import RunState
+from scaler.steps.base import FixedDescription, NoUndo, must_run
+from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
 from scaler.steps.etcd.health import converge, peer_url
 from scaler.steps.units import log_excerpt
 
@@ -43,6 +44,10 @@ systemctl daemon-reload
 """
 # daemon-reload would restore the timeout of a start in progress, so run this only after the start has ended.
 _LIMITED = f"[ ! -e {_FILE} ] || {{ rm {_FILE} && systemctl daemon-reload; }}"
+# The peer URLs of the members that this run, or a run that it continues, may have added.
+_REQUESTED_PEER_URLS = RunState[set[str]](
+    lambda context: {fact["peer_url"] for fact in context.earlier_facts if fact.get("peer_url")}
+)
 
 
 def restore_start_timeout(context: StepContext, host: Host) -> None:
@@ -51,21 +56,21 @@ def restore_start_timeout(context: StepContext, host: Host) -> None:
 
 
 def _set_start_timeout(context: StepContext, host: Host, script: str) -> None:
-    result = context.ssh.run(host, ["sh", "-c", script], timeout=60)
-    if result.status != 0:
-        raise StepError(f"{host.name}: cannot set the start timeout of {ETCD_UNIT}: {result.err.strip()}")
+    must_run(
+        context,
+        host,
+        ["sh", "-c", script],
+        failed=f"{host.name}: cannot set the start timeout of {ETCD_UNIT}",
+        timeout=60,
+    )
 
 
-class AddLearner:
+class AddLearner(FixedDescription):
     """Ensure that the member list has exactly one learner, with the host's peer URL, and the journal has its ID."""
 
     title = "Add the member to etcd as a learner"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Add the host to etcd as a learner, and record its ID in the journal."]
+    description = ("Add the host to etcd as a learner, and record its ID in the journal.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Add the learner, unless a run of scaler already did; after an error, the member list shows the result."""
@@ -74,21 +79,21 @@ class AddLearner:
             member = _find_member(context, url)
             if member is None:
                 context.note({"intent": "member add --learner", "peer_url": url})
-                context.requested_peer_urls.add(url)
+                context[_REQUESTED_PEER_URLS].add(url)
                 member = _add_learner(context, url)
             elif member.learner and member.id not in context.own_members:
                 raise GuardError(f"{host.name}: etcd has a learner that scaler did not add: {member.hex} at {url}")
-            context.requested_peer_urls.add(url)
+            context[_REQUESTED_PEER_URLS].add(url)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
             name = context.installer.masters.member_name(host)
-            context.initial_cluster[host.name] = initial_cluster(context.etcd.members(), name, url)
+            context[INITIAL_CLUSTER][host.name] = initial_cluster(context.etcd.members(), name, url)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop etcd on the host, if it is reachable, and remove the learner; a voting member is not removed."""
         url = peer_url(host)
-        if url not in context.requested_peer_urls:
+        if url not in context[_REQUESTED_PEER_URLS]:
             return
         _must_not_vote(_find_member(context, url))
         try:
@@ -162,7 +167,7 @@ class StartLearner(NoUndo):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return [f"Start etcd, and wait up to {scaled(START_SECONDS):g} s until the member list has its name."]
+        return [f"Start etcd, and wait up to {scaled(START_SECONDS):g} s until the learner is listed as started."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write etcd's configuration, start the unit, and wait for the member's name."""
@@ -182,7 +187,7 @@ def _why_unstarted(context: StepContext, host: Host) -> str:
     member = _find_member(context, peer_url(host))
     if member is None:
         return "it is no longer in etcd's list"
-    return "" if member.name else "the list has no name for it"
+    return "" if member.name else "etcd lists it as unstarted"
 
 
 START_LEARNER = StartLearner()

@@ -14,7 +14,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts.running import ETCD
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import NoUndo
+from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd import health
@@ -55,7 +55,7 @@ class WaitForLearner(NoUndo):
         del plan
         return [
             "Wait until the learner's raft index is close to the leader's in three samples in a row.",
-            f"Roll back if it neither applies entries nor writes to its disk for {settings.etcd_stall_seconds} s.",
+            f"Roll back if the learner applies no entries and writes no data for {settings.etcd_stall_seconds} s.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -120,7 +120,7 @@ class _CatchUp:
         self._leader_index = theirs.raft_index
         near = behind <= max(MAX_LAG, one_second)
         self._close_samples = self._close_samples + 1 if near else 0
-        self._context.say(f"{self._host.name}: {max(behind, 0)} entries behind {leader.called}")
+        self._context.say(f"{self._host.name}: {max(behind, 0)} raft entries behind {leader.called}")
         return f"{behind} entries behind the leader"
 
     def _check_writes(self, size: int) -> str:
@@ -136,7 +136,7 @@ class _CatchUp:
 WAIT_FOR_LEARNER = WaitForLearner()
 
 
-class PromoteMember(NoUndo):
+class PromoteMember(FixedDescription, NoUndo):
     """Ensure that the member list and the member itself report a voting member."""
 
     title = "Promote the learner"
@@ -144,14 +144,10 @@ class PromoteMember(NoUndo):
         "it is a voting member of etcd, which is never removed automatically; its files and its member stay. "
         "Run the same command again: it continues from the cluster's state"
     )
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return [
-            "Compare the learner's settings with those of the voting members, and its quota with the database's size.",
-            "Promote the learner to a voting member. From here on nothing is rolled back.",
-        ]
+    description = (
+        "Compare the learner's settings with those of the voting members, and its quota with the database's size.",
+        "Promote the learner to a voting member. From here on nothing is rolled back.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Promote the learner, and wait until etcd is stable."""

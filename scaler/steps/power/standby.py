@@ -13,32 +13,32 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, is_away
 from scaler.gateways.timeouts import Exact
+from scaler.model.run_state import RunState
 from scaler.preflight import refusals, warnings_in
-from scaler.steps.base import NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 # The key in a run's measures of the hosts that did not boot, or then failed preflight: others can take their place.
 UNUSABLE = "unusable"
 # A unit that hangs must not keep a host from joining.
 _STARTUP_SECONDS = 60.0
+# The hosts that this run, or a run that it continues, powered on.
+_POWERED_ON = RunState[set[str]](
+    lambda context: {name for fact in context.earlier_facts if isinstance(name := fact.get("powered_on"), str)}
+)
 
 
-class PowerOnHosts:
+class PowerOnHosts(FixedDescription):
     """Ensure that the hosts have booted and answer SSH."""
 
     title = "Power on hosts"
     commits = ""
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Power on the host if it is off. Wait until SSH answers, at most for its power_timeout."]
+    description = ("Power on the host if it is off. Wait until SSH answers, for at most the host's power_timeout.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Switch all hosts on first, then wait for them."""
@@ -50,19 +50,15 @@ class PowerOnHosts:
     def undo(self, context: StepContext, host: Host) -> None:
         """Shut down a host that this run powered on; one that did not boot stays on, so that its console shows why."""
         with suppress(ScalerError):
-            if host.name in context.powered_on and not _silence(context, host):
+            if host.name in context[_POWERED_ON] and not _silence(context, host):
                 POWER_OFF_HOSTS.apply(context, [host])
 
 
-class RunPreflight(NoUndo):
+class RunPreflight(FixedDescription, NoUndo):
     """Ensure that the hosts pass preflight, which could not run on all of them before the plan."""
 
     title = "Run preflight"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Run the preflight checks of a new worker."]
+    description = ("Run the preflight checks of a new worker.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Check all hosts, also those that were running: two of them may have the same identity."""
@@ -75,15 +71,11 @@ class RunPreflight(NoUndo):
         return _unusable(context, refusals(helpful))
 
 
-class PowerOffHosts(NoUndo):
+class PowerOffHosts(FixedDescription, NoUndo):
     """Ensure that the hosts on standby with ``standby_power: off`` are off; a failure is left for later."""
 
     title = "Shut down hosts"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off."]
+    description = ("Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Shut down the hosts as the inventory has them now: one may have got another role since the plan."""
@@ -117,7 +109,7 @@ def _silence(context: StepContext, host: Host) -> str:
 
 def _power_on(context: StepContext, host: Host) -> None:
     if _silence(context, host) and power.state(context.cluster, host) == "off":
-        context.powered_on.add(host.name)
+        context[_POWERED_ON].add(host.name)
         context.note({"intent": "power on", "powered_on": host.name})
         power.switch(context.cluster, host, "on")
 

@@ -8,17 +8,16 @@ from scaler.errors import StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.timeouts import Exact
 from scaler.plan.plan import Drain
-from scaler.steps.base import NoUndo, failures_on
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
-from scaler.steps.drain.evicted import forget_hint
+from scaler.steps.drain.evicted import EVICTED, forget_hint
 from scaler.steps.etcd.health import converge
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Host, Settings, Subject
-    from scaler.plan.plan import Plan
+    from scaler.model.inventory import Host, Subject
     from scaler.steps.base import Failures, StepContext
 
 
@@ -37,26 +36,24 @@ class CordonForReboot(CordonNodes):
                 or context.is_ours(node.metadata.annotations.get(LEAVING_ANNOTATION, ""), node.name)
             )
         ]
-        context.evicted.record([*found])
+        context[EVICTED].record([*found])
         return super().apply(context, ours) if ours else {}
 
 
 CORDON_FOR_REBOOT = CordonForReboot()
 
 
-class UncordonAfterReboot(NoUndo):
+class UncordonAfterReboot(FixedDescription, NoUndo):
     """Ensure that the nodes take pods again, and that pods which waited for them are Ready before the next drain."""
 
     title = "Uncordon nodes"
-
-    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Describe what the step will do."""
-        del plan, settings
-        return ["Uncordon the node if scaler cordoned it. Wait until its workloads have as many Ready pods as before."]
+    description = (
+        "Uncordon the node if scaler cordoned it. Wait until its workloads have as many Ready pods as before.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon all nodes, then wait for each one's workloads."""
-        seconds, evicted = (context.plan.drain or Drain()).timeout, context.evicted
+        seconds, evicted = (context.plan.drain or Drain()).timeout, context[EVICTED]
 
         def wait(host: Host) -> None:
             if down := converge(context.clock, lambda: evicted.missing(host.name), timeout=Exact(seconds), every=1.0):

@@ -9,12 +9,13 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, on_each
 from scaler.gateways.ssh.addresses import node_ip6
+from scaler.install.workers import IPV6_ADDRESSES, POD_CIDRS
 from scaler.model import entry_lines
 from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
-from scaler.steps.base import NoUndo
+from scaler.steps.base import NoUndo, must_run
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -39,7 +40,7 @@ def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
 
 def _routes(context: StepContext, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
     """Return the pod CIDR for each address of ``hosts``; "" for a host without one."""
-    addresses6 = (context.plan.entries or NodeEntries()).addresses6 | context.addresses6
+    addresses6 = (context.plan.entries or NodeEntries()).addresses6 | context[IPV6_ADDRESSES]
     routes: dict[str, str] = {}
     for host in hosts:
         addresses = (host.address, addresses6.get(host.name, ""))
@@ -95,9 +96,12 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
         except ValueError:
             raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
         change = ["replace", cidr] if cidr else ["flush", "root", network]
-        result = context.ssh.run(host, ["ip", *["-6"] * (":" in address), "route", *change, "via", address])
-        if result.status != 0:
-            raise StepError(f"the route via {address} cannot be changed: {result.err.strip()}")
+        must_run(
+            context,
+            host,
+            ["ip", *["-6"] * (":" in address), "route", *change, "via", address],
+            failed=f"the route via {address} cannot be changed",
+        )
     if new != old:
         host_files.replace(
             context.ssh, host, host_files.FileChange(entries.file, old, new), then="systemctl daemon-reload"
@@ -114,11 +118,13 @@ class AddEntries:
         """Describe what the step will do."""
         del settings
         entries = plan.entries or NodeEntries()
-        lines = ["Add its own name, the existing nodes and the reference node's entries to its /etc/hosts."]
+        lines = ["Add the new node, the existing nodes and the reference node's entries to /etc/hosts on the host."]
         if entries.names_on:
-            lines.append(f"Add its name to /etc/hosts on {', '.join(entries.names_on)}.")
+            lines.append(f"Add the new node to /etc/hosts on {', '.join(entries.names_on)}.")
         if entries.routes_on:
-            lines.append(f"Set the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
+            lines.append(
+                f"Add a route to the node's pod CIDR on {', '.join(entries.routes_on)}; save it in {entries.file}."
+            )
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -133,7 +139,8 @@ class AddEntries:
         for host in hosts:
             others = [line for line in shared if line.split()[1:2] != [host.name]]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        routes = _routes(context, hosts, context.pod_cidrs)
+        pod_cidrs = context[POD_CIDRS]
+        routes = _routes(context, hosts, pod_cidrs)
         failures, new = _write_entries(context, names, routes_on, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures
