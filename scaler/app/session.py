@@ -36,6 +36,7 @@ from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
 from scaler.steps.cluster import hooks
 from scaler.steps.cluster import inventory as inventory_steps
+from scaler.steps.etcd.health import STABLE_AT
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -165,7 +166,7 @@ class Session(Runner):
         if not isinstance(plan, Plan):
             raise InputError(f"{plan.change} is a change of a managed cluster")
         self.routes.add([*self.cluster.hosts().values(), *plan.hosts])
-        return StepContext(
+        context = StepContext(
             run=run,
             cluster=self.cluster,
             plan=plan,
@@ -180,12 +181,13 @@ class Session(Runner):
             etcd=self.etcd.without(host for host in plan.hosts if host.name in plan.dead) if plan.dead else self.etcd,
             masters=[master for master in self.cluster.masters if master.name not in plan.dead],
             own_members=self.own_members(),
-            stable_at=self.stable_at,
             answered=self.ssh.answered,
             balancers_down=self.balancers_down,
             preflight=self.preflight,
             rechecks=self.rechecks,
         )
+        context[STABLE_AT] = self.stable_at
+        return context
 
     def context_for_planning(
         self, change: str, hosts: Sequence[Host] = (), *, adds_to: Group | Literal[""] = "", dead: tuple[str, ...] = ()

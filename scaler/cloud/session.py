@@ -14,6 +14,7 @@ from scaler.cloud.providers import DriverContext
 from scaler.cloud.replace import reorder
 from scaler.cloud.retry import Calls
 from scaler.cloud.steps.base import CloudContext
+from scaler.cloud.steps.suspend_rebalancing import SUSPENDED_GROUPS
 from scaler.engine.runner import Runner
 from scaler.errors import InputError, NotOfferedError
 from scaler.gateways import pins
@@ -113,7 +114,7 @@ class CloudSession(Runner):
         """Return the context for the steps of ``plan``."""
         if not isinstance(plan, PoolPlan):
             raise InputError(f"{plan.change} is a change of a self-managed cluster")
-        return CloudContext(
+        context = CloudContext(
             run=run,
             plan=plan,
             kube=self.kube,
@@ -123,8 +124,9 @@ class CloudSession(Runner):
             poll_seconds=self.poll_seconds,
             wait_seconds=self.cluster.settings.wait_seconds,
             version=api_version(self.kube),
-            suspended=rebalancing.left_suspended(self) if run else [],
         )
+        context[SUSPENDED_GROUPS] = rebalancing.left_suspended(self) if run else []
+        return context
 
 
 def api_version(kube: Kube) -> str:

@@ -13,6 +13,7 @@ import yaml
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.pki import bundles
+from scaler.pki.certificates import is_ca
 from scaler.pki.names import rights
 
 if TYPE_CHECKING:
@@ -72,6 +73,7 @@ class HostCredentials(NamedTuple):
     own: tuple[str, ...]
     others: tuple[Credential, ...]
     proven: bool = False
+    ca_keys: tuple[Credential, ...] = ()
 
 
 class ClusterIdentity(NamedTuple):
@@ -162,7 +164,14 @@ def classify(
         others |= dict.fromkeys(own, f"perhaps used by {', '.join(parts.control_plane)}, which runs there")
         own = set()
     left = tuple(Credential(path, gives) for path, gives in sorted(others.items()) if path not in own)
-    return HostCredentials(tuple(sorted(own)), left, proven)
+    ca_keys = tuple(each for each in left if each.path not in configs and _is_ca_key(each.path, files))
+    return HostCredentials(tuple(sorted(own)), left, proven, ca_keys)
+
+
+def _is_ca_key(path: str, files: Mapping[str, str]) -> bool:
+    found = bundles.certificates(_certificate_of(path, files)) if path in files else []
+    # is_ca also accepts a certificate without extensions, which may be a client's.
+    return bool(found and found[0].extensions and is_ca(found[0]))
 
 
 def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeconfig | None:

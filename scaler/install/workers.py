@@ -26,6 +26,7 @@ from scaler.install.node_access import role_binding
 from scaler.model import profiles, versions
 from scaler.model.endpoints import first_ipv6
 from scaler.model.node_marks import Marks
+from scaler.model.run_state import RunState, T
 from scaler.model.state import Csr, Taint
 from scaler.pki import bundles
 from scaler.pki.certificates import CertificateSubject, new_key, pem, request
@@ -56,6 +57,14 @@ TOKEN_MINUTES = 15
 _HOSTS_PER_MINUTE = 20
 TOKEN_GROUP = "system:bootstrappers:scaler"  # noqa: S105 - no secret
 _UNITS = ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-bird")
+# The ID of each host's bootstrap token, from this run or an earlier one.
+TOKEN_IDS = RunState[dict[str, str]](
+    lambda context: {name: token for fact in context.earlier_facts for name, token in fact.get("tokens", {}).items()}
+)
+# The pod CIDRs of each registered Node, separated by a comma.
+POD_CIDRS = RunState[dict[str, str]](lambda _: {})
+# The IPv6 addresses that the plan does not have, by host.
+IPV6_ADDRESSES = RunState[dict[str, str]](lambda _: {})
 
 
 class PlanningSession(Protocol):
@@ -80,11 +89,11 @@ class JoinContext(Protocol):
     ssh: Ssh
     clock: Clock
     masters: list[Host]
-    pod_cidrs: dict[str, str]
-    addresses6: dict[str, str]
-    tokens: dict[str, str]
     measures: dict[str, Any]
     store: Store
+
+    def __getitem__(self, key: RunState[T]) -> T:
+        """Return the run's value for ``key``."""
 
     @property
     def note(self) -> Callable[[dict[str, Any]], None]:
@@ -328,7 +337,7 @@ class TemplateNodes(NodeInstaller):
             objects.append(signing_request(requests[name], content, API_CLIENT_SIGNER, usages))
         # Only the token IDs, not the secrets: with them a rollback can delete the tokens before they expire.
         identities = {name: token[0] for name, token in tokens.items()}
-        context.tokens.update(identities)
+        context[TOKEN_IDS].update(identities)
         context.note({"tokens": identities})
         context.kube.apply([bootstrap_binding()])
         context.kube.create(objects)
@@ -381,7 +390,7 @@ class TemplateNodes(NodeInstaller):
             "node_name": host.name,
             "node_ip": host.address,
             **_ipv6_variables(context, host),
-            "node_pod_cidr": context.pod_cidrs.get(host.name, ""),
+            "node_pod_cidr": context[POD_CIDRS].get(host.name, ""),
             "ca_certificate": directory / "ca.crt",
             "kubelet_bootstrap_kubeconfig": directory / "kubelet-bootstrap.kubeconfig",
             "kube_proxy_kubeconfig": directory / "kube-proxy.kubeconfig",
@@ -431,10 +440,12 @@ def read_ipv6(context: JoinContext, host: Host, reference: str = "") -> str:
 
     If the host has several, prefer an address near the address of the node ``reference``, or of a master.
     """
-    if host.name not in context.addresses6:
+    if host.name not in context[IPV6_ADDRESSES]:
         found = nodes(context.kube, [reference] if reference else [master.name for master in context.masters])
-        context.addresses6[host.name] = node_ip6(context.ssh, host, first_ipv6(node.internal_ip6 for node in found))
-    return context.addresses6[host.name]
+        context[IPV6_ADDRESSES][host.name] = node_ip6(
+            context.ssh, host, first_ipv6(node.internal_ip6 for node in found)
+        )
+    return context[IPV6_ADDRESSES][host.name]
 
 
 def roles_of(playbook: str) -> list[str]:

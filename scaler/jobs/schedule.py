@@ -47,11 +47,6 @@ def normalize(expression: str) -> str:
     return _analyze([expression]).out.partition("Normalized form: ")[2].partition("\n")[0]
 
 
-def next_elapses(expression: str, after: datetime, count: int = 1) -> list[datetime]:
-    """Return the next ``count`` times of ``expression`` after a moment, or fewer if there are no more."""
-    return elapses([expression], after, count)[expression]
-
-
 def elapses(expressions: Iterable[str], after: datetime, count: int = 1) -> dict[str, list[datetime]]:
     """Return the next times of each expression; one process of systemd computes those of many."""
     is_old = (units.systemd_version() or _BASE_TIME) < _BASE_TIME

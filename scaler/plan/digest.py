@@ -15,7 +15,6 @@ from pydantic import BaseModel, SecretStr
 
 from scaler.model import certificates, clouds, inventory, node_marks, pools, power, redaction, worker_model
 from scaler.plan.plan import AnyPlan, FromModel, Plan
-from scaler.plan.recipes.remove_node import CHECK
 from scaler.plan.standby import Sizing
 
 LENGTH = 16
@@ -56,7 +55,7 @@ def digest_of(cluster: inventory.Cluster | clouds.CloudCluster, plan: AnyPlan, f
 def _steps(plan: AnyPlan) -> object:
     """Return the steps in their order, or the steps of each host if the pods decide the order of the hosts."""
     # Whether new pods start is checked only while a node has pods to move.
-    steps = [spec for spec in plan.steps if spec.step != CHECK]
+    steps = [spec for spec in plan.steps if not spec.has("checks-pod-start")]
     reboots, sizing = getattr(plan, "reboot", None), getattr(plan, "sizing", None)
     if not (reboots or (sizing and sizing.chosen)):
         return dict(enumerate(steps))

@@ -11,7 +11,7 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import difference
 from scaler.gateways.ssh import HostKeyError, on_each
 from scaler.model.roster import Roster
-from scaler.plan.recipes import repair
+from scaler.plan.recipes import member_lists
 from scaler.steps.context import Failures, FixedDescription, NoUndo, RunContext, Step
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ class StepContext(RunContext):
     def finish(self) -> None:
         """Report what the load balancers need that were left out."""
         super().finish()
-        for name, advice in repair.balancer_advice(self.plan, self.cluster, self.balancers_down).items():
+        for name, advice in member_lists.balancer_advice(self.plan, self.cluster, self.balancers_down).items():
             self.postpone(name, advice)
 
     def clock_difference(self) -> float:

@@ -9,7 +9,7 @@ from scaler.app.control_plane import addition, balancer_checks, balancer_files, 
 from scaler.errors import InputError, PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.membership import RowKind
-from scaler.plan.recipes import add_etcd, add_master, repair
+from scaler.plan.recipes import add_etcd, add_master, member_lists
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
 from scaler.steps.control_plane.api_servers import why_not_ready
@@ -43,13 +43,13 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     down = {master.name: why for master in cluster.masters if (why := why_not_ready(context, master))}
     with balancer_checks.as_preflight_error():
         table = membership.inspect(context, everywhere=False, configured=True)
-        others = tuple(row for row in table.rows if row.kind not in repair.KINDS)
+        others = tuple(row for row in table.rows if row.kind not in member_lists.KINDS)
         addition.check_membership(table.model_copy(update={"rows": others}), cluster, ())
         lists = [
             *_read_backends(context, down),
             *(row for row in table.rows if row.kind is RowKind.ETCD_LIST and row.hosts),
         ]
-    wrong = [row for row in lists if repair.difference(row, cluster)]
+    wrong = [row for row in lists if member_lists.difference(row, cluster)]
     if broken := sorted(down.keys() - {row.owner for row in wrong if row.kind is RowKind.ETCD_LIST}):
         raise PreflightError(
             "\n".join(f"the API server of {name} is not available: {down[name]}" for name in broken),
@@ -57,8 +57,8 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         )
     if wrong:
         session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
-    later = repair.balancer_warnings(context.plan, cluster, context.balancers_down)
-    plan = repair.plan(change, cluster, hosts, wrong, all_ready=not down, later=later)
+    later = member_lists.balancer_warnings(context.plan, cluster, context.balancers_down)
+    plan = member_lists.plan(change, cluster, hosts, wrong, all_ready=not down, later=later)
     plan = etcd_clients.add_to_plan(session, plan)
     plan = plan.model_copy(update={"hosts": () if plan.empty else tuple(hosts), "skipped": session.skipped_balancers})
     return balancer_files.add_to_plan(session.context(plan), session.ssh)

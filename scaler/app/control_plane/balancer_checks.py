@@ -9,7 +9,7 @@ from scaler.app.control_plane.balancer_files import changes_balancers
 from scaler.drivers.lb.on_hosts import WithSocket
 from scaler.errors import GuardError, PreflightError, StepError, UnreachableError
 from scaler.model.summaries import host_list
-from scaler.plan.recipes import repair
+from scaler.plan.recipes import member_lists
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 from scaler.steps.load_balancers.vip import why_vip_stays
 
@@ -53,13 +53,13 @@ def inspect(context: StepContext) -> list[str]:
             raise GuardError(
                 f"{host.name} cannot be removed: {why}", hint="start another load balancer first; nothing was changed"
             )
-    warnings = repair.balancer_warnings(plan, cluster, context.balancers_down)
+    warnings = member_lists.balancer_warnings(plan, cluster, context.balancers_down)
     if not stale:
         return warnings
     message = f"the backends of {stale} differ from the masters"
     if plan.batches("sets-backends"):
         return [*warnings, f"{message}; this run updates them"]
-    update = f"update them: {repair.command(plan, cluster)}"
+    update = f"update them: {member_lists.command(plan, cluster)}"
     if plan.renewal:
         return [*warnings, f"{message}; {update}"]
     raise PreflightError(message, hint=f"{update}; or stop the load balancer on {stale}; nothing was changed")
@@ -70,7 +70,7 @@ def inspect_for_rollback(context: StepContext) -> tuple[str, ...]:
     if uses_balancers(context.plan):
         with as_preflight_error():
             read_backends(context)
-    return tuple(repair.balancer_warnings(context.plan, context.cluster, context.balancers_down))
+    return tuple(member_lists.balancer_warnings(context.plan, context.cluster, context.balancers_down))
 
 
 def _with_stale_backends(context: StepContext) -> Iterator[str]:

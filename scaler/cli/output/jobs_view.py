@@ -155,7 +155,7 @@ def show_history(cluster: str, found: Sequence[JobRecord]) -> None:
     for record in found:
         changed = " ".join([*(f"+{name}" for name in record.added), *(f"-{name}" for name in record.removed)])
         words = (f"{record.began:%Y-%m-%d %H:%M:%S}", record.job, record.result, str(record.exit_code))
-        message = next(iter([*record.message.splitlines(), *(f"later: {each}" for each in record.later)]), "")
+        message = (record.message or "\n".join(f"later: {each}" for each in record.later)).partition("\n")[0]
         lines.append((*words, f"{record.seconds:.1f}", changed, message))
     _table(lines)
 

@@ -33,8 +33,8 @@ from scaler.install.workers import route_warnings
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
 from scaler.plan.plan import FromMaster, NodeEntries
-from scaler.plan.recipes.add_master import MasterBuild
-from scaler.plan.recipes.add_node import NodeBuild
+from scaler.plan.recipes.add_master import WITHOUT_NODE, MasterBuild
+from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
 from scaler.preflight import as_text
 from scaler.preflight.parity import planned
 
@@ -69,7 +69,7 @@ class ReferenceMasters(MasterInstaller):
     """
 
     playbooks = dict.fromkeys(("masters", "etcd"), "master_from_reference.yml")
-    data_left = "if it ran etcd, delete the data directory, which has all Secrets"
+    data_left = "delete the data directory of etcd, which has all of the cluster's Secrets"
     _prepared: Reference | None = None
 
     @property
@@ -286,7 +286,7 @@ def _prepare_node(
     if node is None:
         _check_kubelet_user(session.kube, part, worker_model)
         lines = workers.hosts_file_lines(cluster, state, hosts, part.setup.host_entries, former)
-        return MasterBuild(before_start=("entries_added",), late_node=None, entries=NodeEntries(hosts=lines))
+        return WITHOUT_NODE._replace(entries=NodeEntries(hosts=lines))
     daemonset = worker_model.control_plane.network_daemonset if worker_model else settings.cni != "none"
     flags = {k: v for each in running.read_flags(session.ssh, part.host).components.values() for k, v in each.items()}
     original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
@@ -298,7 +298,7 @@ def _prepare_node(
     source = workers.with_pod_cidrs(source, cluster, state, hosts)
     return MasterBuild(
         # The controllers may use the node's local load balancer.
-        early_node=NodeBuild(workers.STEPS),
+        early_node=NodeBuild(MODEL_STEPS),
         late_node=None,
         node_source=source.model_copy(update={"cordoned": node.spec.unschedulable}),
         entries=workers.entries_to_add(session, model.with_nodes(former), state, hosts),

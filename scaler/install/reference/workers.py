@@ -25,6 +25,7 @@ from scaler.install.reference.images import fetch_images, image_client
 from scaler.install.workers import (
     API_CLIENT_SIGNER,
     CACHE,
+    POD_CIDRS,
     NodeInstaller,
     TemplateWorkers,
     WorkerInstaller,
@@ -43,7 +44,7 @@ from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, request
 from scaler.plan import pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
-from scaler.plan.recipes.add_node import NodeBuild
+from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
 from scaler.preflight import as_text
 
 if TYPE_CHECKING:
@@ -60,7 +61,6 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
     from scaler.plan.plan import Plan
 
-STEPS = ("certificates_issued", "entries_added", "model_installed")
 # How many workers are tried until one answers.
 _MAX_SOURCE_HOSTS = 3
 _ADDRESS = re.compile(r"[\d.]+$|.*:")
@@ -122,7 +122,7 @@ class ModelWorkers(WorkerInstaller):
         model = _without_ipv6_ranges(self.usable_model(), state)
         running = _read_running(session, model, state, progress)
         warnings = tuple(self._compare(session, model, running)) if running else ()
-        return NodeBuild(STEPS, copy_from_node(session, model, state, running, progress), warnings=warnings)
+        return NodeBuild(MODEL_STEPS, copy_from_node(session, model, state, running, progress), warnings=warnings)
 
     def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
         """Refuse a model that differs from ``running``; only warn about files that earlier releases did not collect."""
@@ -151,7 +151,7 @@ class ModelWorkers(WorkerInstaller):
         if node := cluster.hosts().get(source.compared):
             known = system.copied_paths(source.model, node)
             warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
-        return NodeBuild(STEPS, with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
+        return NodeBuild(MODEL_STEPS, with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
 
     def refuse_hosts(self, ssh: Ssh, hosts: Sequence[Host]) -> Mapping[str, ScalerError]:
         """Refuse hosts of another architecture than the model's programs."""
@@ -299,7 +299,7 @@ class ModelNodes(NodeInstaller):
         address6 = self._addresses6.get(host.name, "")
         if host.name in self._addresses6 and not address6:
             address6 = read_ipv6(context, host, self._source.compared)
-        cidrs = split_pair(context.pod_cidrs.get(host.name, ""))
+        cidrs = split_pair(context[POD_CIDRS].get(host.name, ""))
         return NodeValues(host.name, host.address, address6, *cidrs)
 
 

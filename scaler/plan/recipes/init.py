@@ -11,7 +11,6 @@ from scaler.plan.recipes import add_node, only_if
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
-CHANGE = "init"
 _NO_DNS = (
     "coredns_image is not set, so the cluster gets no DNS and pods cannot resolve names: set it in the inventory, "
     "or deploy a DNS yourself with a Service at cluster_dns"
@@ -42,7 +41,7 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
         *add_node.node_steps(network=network),
     )
     return Plan(
-        change=CHANGE,
+        change="init",
         cluster=cluster.name,
         hosts=tuple(cluster.control_plane.values()),
         steps=tuple(StepSpec(step=name, hosts=member if name == "etcd_installed" else master) for name in runbook),

@@ -48,7 +48,7 @@ class WriteInventory(NoUndo):
 
 def check_additions(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have joined."""
-    names = {name for spec in plan.steps if spec.step == "inventory_written" for name in spec.hosts}
+    names = set(plan.hosts_of("adds-to-inventory"))
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
         _move(cluster, hosts, plan.adds_to, write=False)
@@ -100,7 +100,7 @@ class RemoveFromInventory(NoUndo):
 
 def check_removals(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have left."""
-    names = {name for spec in plan.steps if spec.step == "inventory_pruned" for name in spec.hosts}
+    names = set(plan.hosts_of("removes-from-inventory"))
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
         dead = [host for host in hosts if host.name in plan.dead]

@@ -76,7 +76,7 @@ class ApiserverValidated(FixedDescription):
 
 
 def _becomes_node(context: StepContext, host: Host) -> bool:
-    return any(spec.step == "nodes_registered" and host.name in spec.hosts for spec in context.plan.steps)
+    return host.name in context.plan.hosts_of("adds-node")
 
 
 def _must_answer_under_every_name(context: StepContext, host: Host) -> None:

@@ -57,7 +57,7 @@ class BrokenNode:
             # A kubelet that cannot reach the API would start the containers again.
             units.stop(context, host, *stop_kubelets.units_of(context, host))
             self._stopped = True
-        words = [f"{self._signal(pod)}:{pod.metadata.uid}" for pod in evicted]
+        words = [f"{self._next_signal(pod)}:{pod.metadata.uid}" for pod in evicted]
         argv = ["sh", "-c", _TERMINATE, "terminate", *words]
         ended = must_run(context, host, argv, failed="its pods cannot be terminated", timeout=120).split()
         pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in ended])
@@ -75,7 +75,7 @@ class BrokenNode:
         states = {each.status for node in found for each in node.status.conditions if each.type == "Ready"}
         return "Unknown" in states or (late and "False" in states)
 
-    def _signal(self, pod: Pod) -> str:
+    def _next_signal(self, pod: Pod) -> str:
         now, uid = self._context.clock.monotonic(), pod.metadata.uid
         if uid not in self._deadlines:
             self._deadlines[uid] = now + pod.spec.grace_seconds

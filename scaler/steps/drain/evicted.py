@@ -63,9 +63,7 @@ class EvictedWorkloads:
 
     def __init__(self, kube: Kube, plan: AnyPlan) -> None:
         self._kube, self._plan, self._drain = kube, plan, plan.drain or Drain()
-        names = {
-            name for spec in plan.steps if spec.step in {"nodes_drained", "nodes_uncordoned"} for name in spec.hosts
-        }
+        names = set(plan.hosts_of("awaits-evicted-pods"))
         # A rollback must not wait for the pods that it is to bring back.
         found = nodes(kube, sorted(names - set(plan.dead))) if names - set(plan.dead) and not plan.rolls_back else []
         # By node: what its annotation has, what further evictions wait for, what runs there, and what may stay down.

@@ -56,14 +56,14 @@ def _write_entries(
 
     def write(name: str) -> None:
         if name in names:
-            _write_names(context, known[name], names[name])
+            _write_etc_hosts(context, known[name], names[name])
         if name in routes_on:
             _write_routes(context, known[name], routes)
 
     return {name: e.message for name, e in run_each(known.keys() & {*names, *routes_on}, write).items() if e}
 
 
-def _write_names(context: StepContext, host: Host, blocks: Mapping[str, str]) -> None:
+def _write_etc_hosts(context: StepContext, host: Host, blocks: Mapping[str, str]) -> None:
     old = new = host_files.read(context.ssh, host, _HOSTS)
     for node, block in blocks.items():
         new = entry_lines.with_block(new, node, block)

@@ -16,7 +16,6 @@ from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
-from scaler.plan.recipes import init
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.workers import send_ahead, startup_taint
 from scaler.steps.workers.keep_out import keep_out
@@ -106,7 +105,7 @@ def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) ->
 
 def _runs_operator(plan: Plan, settings: Settings) -> bool:
     """Return whether the network's operator must run on this node, the first of its cluster."""
-    return plan.change == init.CHANGE and cni.driver_for(settings.cni).needs_operator
+    return plan.creates_cluster and cni.driver_for(settings.cni).needs_operator
 
 
 def _needs_cidr(plan: Plan, settings: Settings) -> bool:

@@ -9,7 +9,6 @@ from scaler.errors import ScalerError
 from scaler.gateways.kube import SilentServerError
 from scaler.model.summaries import host_list, shown
 from scaler.model.verification import Result
-from scaler.plan.recipes import init
 from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
 from scaler.steps.workers import readiness
@@ -133,7 +132,7 @@ def _verify(
     where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     no_dns = dns.why_unavailable(context.kube)
     # In a new cluster, the DNS pods wait for the first node.
-    if no_dns and names and context.plan.change != init.CHANGE:
+    if no_dns and names and not context.plan.creates_cluster:
         _warn_unverified(context, "DNS", names, no_dns)
     features = ClusterFeatures(dns="" if no_dns else "kube-dns")
     verification = Verification(where, features, checks.checks(), image=context.verify_image, quick=True)

@@ -83,7 +83,7 @@ def test_a_plan_has_the_hosts_their_labels_and_the_requested_size(live: FakeSess
     assert (data["before"], data["size"], data["short"], data["passed_over"]) == (0, 1, 0, {})
     text = printed("scale", "--pool", "web", "--to", "1", "--plan", "--verbose")
     assert "workers of pool web 0 → 1" in text
-    assert "n1 carries scaler.dev/pool=web, disk=ssd, topology.kubernetes.io/zone=a" in text
+    assert "Node n1: scaler.dev/pool=web, disk=ssd, topology.kubernetes.io/zone=a" in text
     assert live.fakes.kube.of("Node").keys() == {"m1", "w1"}
 
 

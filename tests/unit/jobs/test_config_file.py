@@ -109,7 +109,7 @@ def test_a_typo_gets_a_suggestion(tmp_path: Path, text: str, hint: str) -> None:
         ("{do: scale, workers: 2.5}", "is not a size"),
         ("{do: add-node, hosts: []}", "at least 1 item"),
         ("{do: add-node, hosts: [N_1]}", "is not a host name"),
-        ("{do: certs, renew: true, renew_days: 20}", "renew_days 20 is less than warn_days 30"),
+        ("{do: certs, renew: true, renew_days: 20}", "renew_days (20) must be at least warn_days (30)"),
         ("{do: certs, workers: 3}", "jobs.down.action.workers: there is no such key"),
         ("{}", "jobs.down.action: Unable to extract tag"),
         ("status", "jobs.down.action"),

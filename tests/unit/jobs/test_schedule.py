@@ -19,15 +19,19 @@ def utc(text: str) -> datetime:
     return datetime.fromisoformat(text).replace(tzinfo=UTC)
 
 
+def next_elapses(expression: str, after: datetime, count: int = 1) -> list[datetime]:
+    return job_schedule.elapses([expression], after, count)[expression]
+
+
 def following(expression: str, after: datetime) -> datetime | None:
-    return next(iter(job_schedule.next_elapses(expression, after)), None)
+    return next(iter(next_elapses(expression, after)), None)
 
 
 def times(schedule: str, zone: str, after: datetime, count: int, *, catch_up: bool = False) -> list[datetime]:
     plain = job_schedule.calendar(schedule)
     every = [*job_schedule.in_zone(plain, zone)]
     every += job_schedule.caught_up(plain, zone, after, following) if catch_up else []
-    return sorted({time for each in every for time in job_schedule.next_elapses(each, after, count)})[:count]
+    return sorted({time for each in every for time in next_elapses(each, after, count)})[:count]
 
 
 FIELDS = st.tuples(
@@ -68,7 +72,7 @@ def test_a_schedule_that_systemd_rejects_is_refused() -> None:
 
 
 def test_a_past_date_has_no_next_time() -> None:
-    assert job_schedule.next_elapses("2020-01-01 00:00:00 UTC", NEW_YEAR) == []
+    assert next_elapses("2020-01-01 00:00:00 UTC", NEW_YEAR) == []
 
 
 @pytest.mark.parametrize("schedule", ["30 2 * * *", "*-*-* 02:30"])
@@ -155,7 +159,7 @@ def test_the_first_run_is_never_a_repeat() -> None:
 )
 def test_cron_runs_a_schedule_of_systemd_at_the_same_times(expression: str) -> None:
     in_cron = job_schedule.cron(job_schedule.normalize(expression))
-    assert list(islice(CronSim(in_cron, NEW_YEAR), 20)) == job_schedule.next_elapses(f"{expression} UTC", NEW_YEAR, 20)
+    assert list(islice(CronSim(in_cron, NEW_YEAR), 20)) == next_elapses(f"{expression} UTC", NEW_YEAR, 20)
 
 
 @pytest.mark.parametrize("expression", ["*:*:30", "2027-*-* 00:00", "*-*~1 00:00", "Mon *-*-1..7 00:00"])

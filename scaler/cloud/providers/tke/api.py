@@ -181,9 +181,7 @@ class Instances(Response):
 class DeleteResponse(Response):
     """The result of a removal; the HTTP status is that of a success, even if machines failed."""
 
-    succ_instance_ids: tuple[str, ...] = ()
     failed_instance_ids: tuple[str, ...] = ()
-    not_found_instance_ids: tuple[str, ...] = ()
     request_id: str = ""
 
 
@@ -195,10 +193,9 @@ class WriteResponse(Response):
 
 
 class ClusterResponse(Response):
-    """The type and status of a cluster."""
+    """The type of a cluster."""
 
     cluster_type: str = ""
-    cluster_status: str = ""
 
 
 class Clusters(Response):

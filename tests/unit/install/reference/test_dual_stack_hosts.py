@@ -16,6 +16,7 @@ from scaler.gateways.ssh import SshResult, host_files
 from scaler.install.installer import node_installer
 from scaler.install.reference import master, master_bundle, master_credentials, workers
 from scaler.install.reference.component_files import ComponentFiles, FoundFile
+from scaler.install.workers import POD_CIDRS
 from scaler.model.power import Power
 from scaler.model.state import Node
 from scaler.pki.certificates import Pair, alternative_names
@@ -100,7 +101,7 @@ def test_existing_nodes_get_both_routes_until_a_rollback(tmp_path: Path, monkeyp
     context, files = registered(tmp_path), {OTHER: ROUTES.format(2), "/etc/hosts": ""}
     monkeypatch.setattr(host_files, "read", lambda _ssh, _host, path: files[path])
     monkeypatch.setattr(host_files, "replace", lambda _ssh, _host, change, **_: files.update({change.path: change.new}))
-    context.pod_cidrs["n9"] = "10.244.9.0/24,fd00:2::900/120"
+    context[POD_CIDRS]["n9"] = "10.244.9.0/24,fd00:2::900/120"
     assert steps.find("entries_added").apply(context, [NEW]) == {}
     assert files[OTHER] == ROUTES.format(2) + ROUTES.format(9)
     steps.find("entries_added").undo(context, NEW)

@@ -12,7 +12,7 @@ from scaler.install.reference.component_files import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import Reference
 from scaler.install.reference.master_installer import ReferenceMasters
-from scaler.steps.control_plane.place_files import install_hosts
+from scaler.steps.control_plane.place_files import INITIAL_CLUSTER, install_hosts
 from tests.fakes.context import CA, Fakes, host
 
 M1, M2 = host("m1", 1), host("m2", 2)
@@ -41,7 +41,7 @@ def fakes(tmp_path: Path) -> Fakes:
 
 
 def test_installs_the_references_files_with_the_new_address_and_members(fakes: Fakes) -> None:
-    fakes.context.initial_cluster["m2"] = "etcd-m1=a,etcd-m2=b"
+    fakes.context[INITIAL_CLUSTER]["m2"] = "etcd-m1=a,etcd-m2=b"
     assert install_hosts(fakes.context, [M2], ["etcd.service"], etcd_servers={"m2": ["https://10.0.0.9:2379"]}) == {}
     variables = fakes.playbooks.hosts["m2"].variables
     texts = {file["dest"]: Path(file["src"]).read_text() for file in variables["scaler_model"]["files"]}

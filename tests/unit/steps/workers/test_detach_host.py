@@ -106,9 +106,7 @@ def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch
     assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in text
 
 
-def test_a_host_that_nothing_proves_to_be_the_clusters_keeps_its_files(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_keeps_files_if_cluster_membership_is_unverified(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = foreign(tmp_path, uid="")
     given = played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
