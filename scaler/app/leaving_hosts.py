@@ -42,7 +42,7 @@ def must_be_same(
     session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str
 ) -> dict[str, RecordedIdentity]:
     """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine."""
-    seen, wrong = dict[str, RecordedIdentity](), list[tuple[str, str]]()
+    identities, wrong = dict[str, RecordedIdentity](), list[tuple[str, str]]()
     results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
     for host in hosts:
         found, node = results[host.name], state.node(host.name)
@@ -52,19 +52,19 @@ def must_be_same(
             raise SilentHostError(host.name, found.message, hint=_if_absent(host, node, group))
         wrong += _differences(session.cluster, state, host, found, group)
         uid = node.metadata.uid if node else ""
-        seen[host.name] = RecordedIdentity(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
+        identities[host.name] = RecordedIdentity(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
     if wrong:
         raise PreflightError("\n".join(message for message, _ in wrong), hint=wrong[0][1])
     if group not in session.installer.workers.detached_groups:
-        return seen
-    return detach_host.with_credentials(session.ssh, session.cluster, hosts, seen, group)
+        return identities
+    return detach_host.with_credentials(session.ssh, session.cluster, hosts, identities, group)
 
 
 def must_be_lost(
     session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str = "workers"
 ) -> dict[str, RecordedIdentity]:
     """Return the IDs of each host's Node; refuse a host that is Ready, or that may be the one that answers SSH."""
-    seen, cluster = {}, session.cluster
+    identities, cluster = {}, session.cluster
     results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
     for host in hosts:
         found, node = results[host.name], state.node(host.name)
@@ -75,13 +75,13 @@ def must_be_lost(
         elif not _is_another_machine(cluster, state, host, found):
             hints = (hint for _, hint in _differences(cluster, state, host, found, group))
             listed = "" if host.name in cluster.hosts() else f"put it under '{group}' in the inventory, and "
-            clean = f"{listed}leave --dead out: scaler does over SSH what the kubelet cannot; {_UNCHANGED}"
+            clean = f"{listed}leave --dead out: scaler then cleans the host over SSH; {_UNCHANGED}"
             raise PreflightError(answers, hint=next(hints, clean))
         if node is not None and node.ready:
             raise PreflightError(f"{host.name} is not dead: its node is Ready", hint=_if_absent(host, node, group))
         machine = node.status.info.machine_id if node else ""
-        seen[host.name] = RecordedIdentity(uid=node.metadata.uid if node else "", machine_id=machine)
-    return seen
+        identities[host.name] = RecordedIdentity(uid=node.metadata.uid if node else "", machine_id=machine)
+    return identities
 
 
 @contextmanager
@@ -115,10 +115,11 @@ def must_have_old_addresses(
 
 
 def running_host_hint(host: Host, group: str) -> str:
-    """Return what to do about a host that runs, but not at the address for SSH that the inventory has."""
+    """Return the hint for a host that does not answer SSH, while its Node is Ready or its etcd member is healthy."""
     return (
-        f"it still runs: repair SSH there, or {_new_address(host, group)}; if it has just failed, or once you have "
-        f"powered it off, wait a minute until the cluster has noticed, then use --dead; {_UNCHANGED}"
+        f"the cluster still reports {host.name} as healthy. If it has just failed or been powered off, wait a minute "
+        "until the cluster has noticed, then use --dead. If it is running, repair SSH there, "
+        f"or {_new_address(host, group)}; {_UNCHANGED}"
     )
 
 

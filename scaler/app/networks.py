@@ -42,10 +42,13 @@ class NetworkSnapshot(NamedTuple):
     @property
     def existing_nodes(self) -> plan.ExistingNodes:
         """Return the settings that a plan takes from the existing nodes."""
-        follows = {"kube_proxy_mode": self.proxy.mode, "kube_proxy_ipvs_scheduler": self.proxy.scheduler}
-        follows[profiles.VARIABLE] = self.profile
+        inherited = {
+            "kube_proxy_mode": self.proxy.mode,
+            "kube_proxy_ipvs_scheduler": self.proxy.scheduler,
+            profiles.VARIABLE: self.profile,
+        }
         return plan.ExistingNodes(
-            inherited_variables={k: v for k, v in follows.items() if v}, needs_join_step=self.network.needs_join_step
+            inherited_variables={k: v for k, v in inherited.items() if v}, needs_join_step=self.network.needs_join_step
         )
 
     @property
@@ -86,8 +89,7 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost:
     if not names:
         return Network()
     driver, found = cni.driver_for(session.cluster.settings.cni), network(session, lost)
-    why = driver.may_leave(found, names, state.nodes)
-    if why:
+    if why := driver.may_leave(found, names, state.nodes):
         raise GuardError(
             why, hint=f"see {assets.page('reference/cni.md')} for what the remaining nodes need; nothing was changed"
         )
@@ -120,9 +122,9 @@ def _first_mode(
     without_proxy: list[str],
     kubelets: list[Sequence[str]],
 ) -> ExistingProxy | None:
-    """Return the first mode that a host reports; add hosts without kube-proxy to ``silent``, errors to ``problems``."""
+    """Return the first mode that a host reports; record the other hosts in ``without_proxy`` or ``problems``."""
     problems |= {host.name: f"{host.name}: no answer in {limit_text(SECONDS)}" for host in hosts}
-    with Threads(_AT_ONCE, leaves=True) as pool, suppress(TimeoutError):
+    with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
         pending = {pool.submit(running.inspect, session.ssh, host, etcd=False): host.name for host in hosts}
         for future in as_completed(pending, timeout=scaled(SECONDS)):
             name = pending[future]

@@ -26,11 +26,11 @@ _Task = tuple["Future[Any]", "Callable[[], Any]"]
 class Threads:
     """A thread pool like concurrent.futures has, but an interruption or the end of the process does not wait for it.
 
-    With ``leaves``, the end of the ``with`` block does not wait either: for callers that have all results they need.
+    Without ``wait_on_exit``, the end of the ``with`` block does not wait either.
     """
 
-    def __init__(self, at_once: int, *, leaves: bool = False) -> None:
-        self._at_once, self._leaves = at_once, leaves
+    def __init__(self, at_once: int, *, wait_on_exit: bool = True) -> None:
+        self._at_once, self._wait_on_exit = at_once, wait_on_exit
         self._tasks: SimpleQueue[_Task | None] = SimpleQueue()
         self._threads: list[threading.Thread] = []
 
@@ -40,7 +40,7 @@ class Threads:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         """Wait for the submitted work; after an interruption, do not wait, and cancel what has not started."""
-        aborted = self._leaves or (kind is not None and not issubclass(kind, Exception))
+        aborted = not self._wait_on_exit or (kind is not None and not issubclass(kind, Exception))
         if aborted:
             self._drop()
         self._end()
@@ -122,7 +122,7 @@ def run_each(
             return e
 
     names = list(names)
-    with Threads(at_once if seconds is None else len(names), leaves=seconds is not None) as pool:
+    with Threads(at_once if seconds is None else len(names), wait_on_exit=seconds is None) as pool:
         futures = {name: pool.submit(one, name) for name in names}
         if seconds is None:
             return {name: future.result() for name, future in futures.items()}

@@ -49,7 +49,7 @@ WIREGUARD_HEADERS = 60
 class Needs(Value):
     """The requirements for a host: kernel modules, programs and TCP ports, each with its purpose; a minimum kernel.
 
-    ``rivals`` are units that must not run there, each with the reason.
+    Each of the ``conflicting_units`` has the reason why it must not run on the host.
     """
 
     modules: dict[str, str] = Field(default={})
@@ -57,28 +57,29 @@ class Needs(Value):
     kernel: str = ""
     kernel_for: str = ""
     ports: dict[int, str] = Field(default={})
-    rivals: dict[str, str] = Field(default={})
+    conflicting_units: dict[str, str] = Field(default={})
 
 
 class Network(Value):
     """The pod network of a cluster, as read from the cluster.
 
-    ``way`` describes it for people. ``mtu`` is the MTU of pods if it is fixed, ``overhead`` the bytes that a tunnel
+    ``mtu`` is the MTU of pods if it is fixed, ``overhead`` the bytes that a tunnel
     adds. ``subnets`` maps nodes to the addresses with prefix length that they report. If ``tunnels`` is "across
-    subnets", only nodes in different subnets use a tunnel. ``one_link`` means that all nodes must be in one subnet.
+    subnets", only nodes in different subnets use a tunnel.
     ``reflectors`` are the BGP route reflectors, None if the nodes do not use any. ``refusals`` are the reasons to
     refuse any join. ``needs_join_step`` means that a join changes or verifies something in the network's own API,
     ``needs_leave_step`` that the removal of a node does.
     """
 
-    way: str = ""
+    description: str = ""
+    uses_node_cidrs: bool = True
     needs: Needs = Needs()
     mtu: int = 0
     overhead: int = 0
     cidrs: tuple[str, ...] = ()
     tunnels: Literal["never", "across subnets", "always"] = "never"
     subnets: dict[str, str] = Field(default={})
-    one_link: bool = False
+    needs_one_subnet: bool = False
     replaces_proxy: bool = False
     reflectors: tuple[str, ...] | None = None
     warnings: tuple[str, ...] = ()
@@ -107,7 +108,7 @@ def on_one_subnet(one: str, others: Mapping[str, str]) -> tuple[list[str], list[
 
 
 def overlapping(cidrs: Iterable[str], other: str) -> list[str]:
-    """Return those of ``cidrs`` that overlap ``other``."""
+    """Return the ``cidrs`` that overlap ``other``."""
     wanted = ipaddress.ip_network(other)
     return [
         cidr

@@ -13,11 +13,13 @@ from scaler.model.power import PowerReading
 
 
 class Unknown(Value):
-    """Something that could not be read, why, and what to do about it."""
+    """Something that could not be read, why, and the next step; ``host`` is set if a whole host was not read."""
 
     what: str
     why: str
     next: str = ""
+    host: str = Field(default="", exclude=True)
+    down_host: str = Field(default="", exclude=True)
 
 
 class NodeSnapshot(Value):
@@ -203,12 +205,12 @@ class InstallerMismatch(Value):
     next: str
 
 
-class EtcdListMismatch(Value):
-    """How the pod network's list of etcd members differs from the members; it ``works`` with one healthy member."""
+class EtcdListMismatch(AliasedValue):
+    """How the pod network's list of etcd members differs from the members, and the next step."""
 
     message: str
     next: str
-    works: bool
+    has_healthy_member: bool = Field(validation_alias="works", serialization_alias="works")
 
 
 class Status(AliasedValue):
@@ -227,6 +229,7 @@ class Status(AliasedValue):
     answered_by: str = Field(default="", validation_alias="told_by", serialization_alias="told_by")
     version: str = ""
     cni: str = ""
+    uses_node_cidrs: bool = Field(default=True, exclude=True)
     proxy: dict[str, str] = Field(default={})
     hosts: dict[str, str] = Field(default={})
     nodes: tuple[NodeSnapshot, ...] | None = None

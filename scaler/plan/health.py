@@ -1,4 +1,4 @@
-"""Find what is unhealthy in a cluster, and what to do next about each problem."""
+"""Find the problems in a cluster's status, each with its next step."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.quorum import quorum, tolerance
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterable, Iterator
 
     from scaler.model.status import (
         BalancerSnapshot,
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
         MemberSnapshot,
         NodeSnapshot,
         Status,
+        Unknown,
     )
 
 WARN, URGENT = timedelta(days=30), timedelta(days=7)
@@ -35,39 +36,51 @@ _AGAIN = "fix the cause, then check again: scaler status"
 
 
 class Problem(Value):
-    """One problem, and what to do next; a cluster that only has problems with ``warning`` is healthy."""
+    """A problem and its next step. A cluster that has only warnings is healthy."""
 
     message: str
     next: str
     warning: bool = False
-    # Of a problem that many nodes can have: what they then have in common.
+    # The text output shows a problem once if many nodes have the same kind and reason.
     node: str = Field(default="", exclude=True)
     kind: str = Field(default="", exclude=True)
     reason: str = Field(default="", exclude=True)
+    # The unreachable host or NotReady node that explains the problem.
+    down_host: str = Field(default="", exclude=True)
 
 
 def problems(status: Status) -> tuple[Problem, ...]:
-    """Return every problem: certificates, which can cause all others, then etcd, masters, nodes and the rest."""
+    """Return every problem, with warnings last. Certificates and hosts come first: they cause other problems."""
+    down = {each.down_host for each in status.unknown}
     found = [
         *_certificates(status),
+        *(_unread_host(each) for each in status.unknown if each.host),
         *_etcd(status),
-        *_masters(status),
-        *_balancers(status),
+        *_masters(status, down),
+        *_balancers(status, down),
         *_nodes(status),
+        *_runs(status),
         *_inventory(status),
         *_services(status),
         *_membership(status),
         *_clients(status),
         *_installer(status),
         *_power(status),
-        *_runs(status),
-        *_unknown(status),
+        *(_unread_part(each) for each in status.unknown if not each.host),
     ]
     return tuple(sorted(found, key=lambda problem: problem.warning))
 
 
+def group_by_cause(found: Iterable[Problem]) -> list[list[Problem]]:
+    """Group the problems of each host that is down, with the cause first. Every other problem is its own group."""
+    groups: dict[str | int, list[Problem]] = {}
+    for number, problem in enumerate(found):
+        groups.setdefault(problem.down_host or number, []).append(problem)
+    return list(groups.values())
+
+
 def lost_quorum(etcd: EtcdSnapshot) -> bool:
-    """Return whether the members' own states show that quorum is lost; an unknown state does not count as a failure."""
+    """Return whether etcd has lost quorum. A member that could not be queried does not count as failed."""
     states = [member.state for member in etcd.voting_members]
     if not states or MemberState.HAS_LEADER in states:
         return False
@@ -86,18 +99,18 @@ def _etcd(status: Status) -> Iterator[Problem]:
     elif unknown and not any(m.state is MemberState.HAS_LEADER for m in etcd.voting_members):
         yield Problem(
             message=f"etcd: quorum is unknown: {unknown} of {count} voting members could not be queried",
-            next="fix what kept them from being queried, see below, then check again: scaler status",
+            next="fix the errors of these members and their hosts, then check again: scaler status",
         )
     elif etcd.members and not etcd.leader and unknown < count:
         yield Problem(
-            message="etcd: its members name no leader in common", next="journalctl -u etcd on each member's host"
+            message="etcd: the members do not agree on a leader", next="journalctl -u etcd on each member's host"
         )
     for member in etcd.members:
         yield from _member(member, etcd)
 
 
 def _free_space(etcd: EtcdSnapshot, *more: str) -> str:
-    """Return the commands that shrink the database of all members, each in a line of its own."""
+    """Return the commands that compact and defragment the databases of all members, one command per line."""
     member = max(etcd.members, key=lambda each: (not each.learner, each.revision))
     verbs = (f"compact {member.revision} --physical", "defrag --cluster", *more)
     commands = "".join(f"\n    {member.etcdctl} --command-timeout=5m {verb}" for verb in verbs)
@@ -123,12 +136,12 @@ def _member(member: MemberSnapshot, etcd: EtcdSnapshot) -> Iterator[Problem]:
         )
     if member.lag > LAG:
         yield Problem(
-            message=f"etcd: {member.name} is {member.lag} entries behind",
+            message=f"etcd: {member.name} is {member.lag} raft entries behind",
             next=f"check the disk and the network of {member.name}",
         )
 
 
-def _masters(status: Status) -> Iterator[Problem]:
+def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
     if status.unauthorized:
         yield Problem(
             message=f"the API servers do not accept the credentials in {status.unauthorized} (Unauthorized)",
@@ -136,22 +149,26 @@ def _masters(status: Status) -> Iterator[Problem]:
             "expired: scaler certs renew",
         )
     if not status.api:
-        advice = "see which load balancer has a master that is up, and which master is ready"
+        advice = "check that a load balancer runs and that an API server behind it is ready"
         why, advice = split_remedy(status.api_why, advice)
         yield Problem(message=f"the API does not answer through {status.endpoint}: {why}", next=advice)
     for master in status.masters:
+        down_host = master.name if master.name in down else ""
         if master.ready is False:
             advice = f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}"
             why, advice = split_remedy(master.why, advice)
-            yield Problem(message=f"master {master.name}: its API server is not ready: {why}", next=advice)
+            yield Problem(
+                message=f"master {master.name}: its API server is not ready: {why}", next=advice, down_host=down_host
+            )
         elif master.no_answer:
             yield Problem(
                 message=f"master {master.name}: no answer from its API server: {master.why}",
                 next=f"check the network to {master.name}, and the load there and on this machine; then: scaler status",
+                down_host=down_host,
             )
         elif master.ready is None and not status.unauthorized:
             yield Problem(
-                message=f"master {master.name}: whether its API server is ready is unknown: {master.why}",
+                message=f"master {master.name}: cannot check its API server: {master.why}",
                 next=_AGAIN,
             )
     by_version = {m.version: m.name for m in status.masters if m.version}
@@ -163,21 +180,23 @@ def _masters(status: Status) -> Iterator[Problem]:
         )
 
 
-def _balancers(status: Status) -> Iterator[Problem]:
+def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
     for balancer in status.balancers:
-        yield from _balancer(balancer, {master.name for master in status.masters})
+        yield from _balancer(balancer, {master.name for master in status.masters}, down)
     known = [b for b in status.balancers if b.vip is not None]
     holders = [b.name for b in known if b.vip]
     if status.vip and len(holders) > 1:
         yield Problem(
             message=f"VIP {status.vip} is on {' and '.join(holders)} at once",
-            next="allow VRRP between the load balancers; check for another group with the same router id",
+            next="allow VRRP between the load balancers; check for another group with the same virtual_router_id",
         )
     if status.vip and not holders and len(known) == len(status.balancers) > 0:
-        yield Problem(message=f"no load balancer holds VIP {status.vip}", next="systemctl status keepalived on each")
+        yield Problem(
+            message=f"no load balancer holds VIP {status.vip}", next="systemctl status keepalived on each load balancer"
+        )
 
 
-def _balancer(balancer: BalancerSnapshot, masters: set[str]) -> Iterator[Problem]:
+def _balancer(balancer: BalancerSnapshot, masters: set[str], down: Collection[str]) -> Iterator[Problem]:
     if balancer.backends is None:
         return
     if not any(backend.up for backend in balancer.backends):
@@ -186,7 +205,7 @@ def _balancer(balancer: BalancerSnapshot, masters: set[str]) -> Iterator[Problem
         state = "gets no answer from any master" if silent else "has no master that is up"
         yield Problem(
             message=f"load balancer {balancer.name} {state}{': ' if why else ''}{why}",
-            next="see why the masters are not ready, or why this host does not reach their port 6443",
+            next=f"check that the API servers are ready, and that {balancer.name} reaches their port 6443",
         )
         return
     for backend in balancer.backends:
@@ -196,7 +215,8 @@ def _balancer(balancer: BalancerSnapshot, masters: set[str]) -> Iterator[Problem
             state = "gives no answer" if backend.no_answer else "is down"
             yield Problem(
                 message=f"load balancer {balancer.name}: {backend.name} {state}{why}",
-                next=f"see whether {backend.name} is ready, then whether {balancer.name} reaches its port 6443",
+                next=f"check that {backend.name} is ready, and that {balancer.name} reaches its port 6443",
+                down_host=backend.name if backend.name in down else "",
             )
 
 
@@ -216,9 +236,10 @@ def _nodes(status: Status) -> Iterator[Problem]:
                 kind="not ready",
                 reason=node.why,
                 message=f"node {node.name} is not Ready: {node.why}",
-                next=f"systemctl status kubelet and journalctl -u kubelet on {node.name}",
+                next=f"check that {node.name} is powered on; then run there: journalctl -u kubelet -n 50",
+                down_host=node.name,
             )
-        # Some installers cordon the masters, which do not get this role from them, instead of a taint.
+        # Some installers cordon masters instead of tainting them, and do not set the role control-plane.
         if node.cordoned and ("control-plane" in node.roles or node.name not in masters):
             yield Problem(
                 node=node.name,
@@ -235,7 +256,7 @@ def _nodes(status: Status) -> Iterator[Problem]:
                 kind="version",
                 reason=node.version,
                 message=f"node {node.name}: kubelet {node.version} is not supported with API server {status.version}",
-                next="a kubelet is never newer than the API server, and at most 2 minors older (3 from 1.28 on)",
+                next="install a kubelet of the API server's version, or up to 2 minor versions older (3 from 1.28 on)",
             )
 
 
@@ -299,10 +320,12 @@ def _inventory(status: Status) -> Iterator[Problem]:
 
 def _if_foreign(node: NodeSnapshot) -> str:
     if not set(node.roles).isdisjoint(MASTER_ROLES):
-        return "it has the role of a master: put it under 'masters' there"
+        return "the Node has the control-plane role: put it under 'masters' in the inventory"
     if not node.inventory_address and not node.address:
-        return f"it has never reported; if it has no host: scaler kubectl -- delete node {node.name}"
-    return f"test it and add it there: {_add_node(node)}"
+        return (
+            f"no kubelet has ever reported for this Node; if it has no host: scaler kubectl -- delete node {node.name}"
+        )
+    return f"smoke-test the node and add it to the inventory: {_add_node(node)}"
 
 
 def _add_node(node: NodeSnapshot) -> str:
@@ -312,7 +335,7 @@ def _add_node(node: NodeSnapshot) -> str:
 
 
 def _if_cordoned(status: Status, node: NodeSnapshot) -> str:
-    """Return what to do about a cordoned node; one that a run has not finished with must not get pods."""
+    """Return the next step for a cordoned node. A node of an unfinished run must stay cordoned."""
     for run in reversed(status.runs):
         if node.name in run.hosts:
             then = "wait until it ends" if run.running else run.next
@@ -341,34 +364,40 @@ def _services(status: Status) -> Iterator[Problem]:
             message=f"DNS: no endpoints behind Service {status.dns.service}",
             next="see why its pods are not ready: scaler kubectl -- -n kube-system get pods -o wide",
         )
+    not_ready = [node.name for node in status.nodes or () if not node.ready and not node.deleting]
     for each in status.workloads:
         if each.ready < each.wanted:
             yield Problem(
                 message=f"{each.kind} {each.name}: {each.ready} of {each.wanted} pods are ready",
                 next=f"scaler kubectl -- -n kube-system describe {each.kind.lower()} {each.name}",
+                # Each NotReady node explains one pod of a DaemonSet. The nodes of a Deployment's pods are not read.
+                down_host=not_ready[0]
+                if each.kind == "DaemonSet" and each.wanted - each.ready <= len(not_ready)
+                else "",
             )
 
 
 def _membership(status: Status) -> Iterator[Problem]:
     for difference in status.differences:
         masters = " ".join(status.repairs.get(difference, ()))
-        otherwise = "finish the run that began it (scaler runs list), or correct the inventory or the cluster"
+        otherwise = "finish an unfinished run (scaler runs list), or correct the inventory or the cluster"
         yield Problem(
-            message=f"sets differ: {difference}",
+            message=f"control-plane membership is inconsistent: {difference}",
             next=f"repair it: scaler add-master {masters}" if masters else otherwise,
         )
 
 
 def _clients(status: Status) -> Iterator[Problem]:
     if mismatch := status.cni_etcd_list:
-        yield Problem(message=mismatch.message, next=mismatch.next, warning=mismatch.works)
+        yield Problem(message=mismatch.message, next=mismatch.next, warning=mismatch.has_healthy_member)
     same = dict[tuple[str, str, str], list[str]]()
     for each in status.api_clients:
         same.setdefault((each.component, each.file, each.master), []).append(each.host)
     for (component, file, master), hosts in same.items():
         yield Problem(
             message=f"{component} of {', '.join(hosts)} uses the API server of {master} directly: {file}",
-            next=f"write the server that the other nodes have there, and restart {component}: it is lost with {master}",
+            next=f"set 'server' in that file as on the other nodes, and restart {component}; "
+            f"otherwise it loses the API when {master} is down",
             warning=True,
         )
 
@@ -379,21 +408,21 @@ def _installer(status: Status) -> Iterator[Problem]:
 
 
 def _certificates(status: Status) -> Iterator[Problem]:
-    """Yield one problem for each host, with the certificate that ends first."""
+    """Yield one problem for each host, about the certificate that expires first."""
     by_host: dict[str, list[CertificateSnapshot]] = {}
     for each in status.certificates:
         if each.left(status.at) < WARN:
             by_host.setdefault(each.host, []).append(each)
     for host, (first, *others) in by_host.items():
         left = first.left(status.at)
-        end = f"expired on {first.ends:%Y-%m-%d}" if left < timedelta(0) else f"ends in {left.days} days"
-        seen = f", as read on {first.read_at:%Y-%m-%d %H:%M} UTC" if first.read_at else ""
-        more = f"; {len(others)} more there end within {WARN.days} days" if others else ""
+        end = f"expired on {first.ends:%Y-%m-%d}" if left < timedelta(0) else f"expires in {left.days} days"
+        as_read = f", as read on {first.read_at:%Y-%m-%d %H:%M} UTC" if first.read_at else ""
+        more = f"; {len(others)} more on this host expire within {WARN.days} days" if others else ""
         yield Problem(
             node=host,
             kind="certificate" if first.read_at else "",
             reason=end,
-            message=f"certificate of {host}: {first.what} {end}{seen}{more}",
+            message=f"certificate of {host}: {first.what} {end}{as_read}{more}",
             next="scaler certs renew",
             warning=left >= URGENT,
         )
@@ -409,17 +438,31 @@ def _runs(status: Status) -> Iterator[Problem]:
     if status.lease is not None and status.lease.holder and status.lease.expired(status.at):
         yield Problem(
             message=f"Lease kube-system/scaler of {status.lease.holder} is expired and was not released",
-            next="see that its run is over, then: scaler unlock --i-checked",
+            next="check that the holder's run has ended, then: scaler unlock --i-checked",
         )
 
 
 def _power(status: Status) -> Iterator[Problem]:
     for name, each in status.power.items():
         if each.why:
-            message = f"{name}: {each.why}"
-            yield Problem(message=message, next=each.next, warning=True, node=name, kind="power", reason=each.next)
+            yield Problem(
+                message=f"{name}: {each.why}", next=each.next, warning=True, node=name, kind="power", reason=each.next
+            )
 
 
-def _unknown(status: Status) -> Iterator[Problem]:
-    for each in status.unknown:
-        yield Problem(message=f"{each.what}: not known: {each.why}", next=each.next or _AGAIN)
+def _unread_host(unknown: Unknown) -> Problem:
+    power = f"check that {unknown.host} is powered on; " if unknown.down_host else ""
+    return Problem(
+        # Most errors of SSH start with the host's name.
+        message=f"host {unknown.why}"
+        if unknown.why.startswith((f"{unknown.host}:", f"{unknown.host} "))
+        else f"host {unknown.host}: {unknown.why}",
+        next=power + (unknown.next or _AGAIN),
+        down_host=unknown.down_host,
+    )
+
+
+def _unread_part(unknown: Unknown) -> Problem:
+    return Problem(
+        message=f"cannot check {unknown.what}: {unknown.why}", next=unknown.next or _AGAIN, down_host=unknown.down_host
+    )

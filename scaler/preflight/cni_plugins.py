@@ -39,7 +39,7 @@ def _check(subject: NewHost) -> Iterator[Violation]:
     if not missing or settings.cni_plugins_version or subject.model:
         return
     if all(f"{system.cni_dir}/{plugin}" in present for plugin in plugins):
-        remedy = f"set cni_bin_dir: {system.cni_dir}, where they are"
+        remedy = f"set cni_bin_dir: {system.cni_dir}, which has the plugins"
     else:
         install = system.install_command("cni_plugins")
         remedy = f"set cni_plugins_version, or {install} and set cni_bin_dir: {system.cni_dir}"

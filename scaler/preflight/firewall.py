@@ -59,7 +59,7 @@ def _iptables(subject: NewHost) -> Iterator[Violation]:
         for master in masters:
             if rule := dropped_by(rules, "INPUT", Packet(master.address, host.address, link.name, _KUBELET_PORT)):
                 yield Violation(
-                    f"{who} keeps the API server on {master.name} from the kubelet's port {_KUBELET_PORT}: {rule}",
+                    f"{who} blocks the API server on {master.name} from the kubelet's port {_KUBELET_PORT}: {rule}",
                     _ufw_allow((each.address for each in masters), _KUBELET_PORT)
                     if ufw
                     else "accept that TCP port from the masters, also in the rules that are loaded at boot",

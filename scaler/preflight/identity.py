@@ -35,7 +35,7 @@ def _check(subject: NewHost) -> Iterator[Violation]:
             )
         shared = sorted(mac for mac in set(theirs.macs) & set(facts.macs) if _MAC.fullmatch(mac))
         if shared:
-            yield Violation(f"MAC {shared[0]} is also {other.name}'s", "give it its own MAC")
+            yield Violation(f"MAC {shared[0]} is also {other.name}'s", "give the interface its own MAC address")
 
 
 def _among_nodes(subject: NewHost) -> Iterator[Violation]:
@@ -50,7 +50,7 @@ def _among_nodes(subject: NewHost) -> Iterator[Violation]:
                 )
             continue
         if node.internal_ip == host.address:
-            yield Violation(f"address {host.address} is node {node.name}'s already", "correct the address")
+            yield Violation(f"address {host.address} is already used by node {node.name}", "correct the address")
         if info.machine_id and info.machine_id == facts.machine_id:
             yield Violation(f"machine-id {facts.machine_id} is also node {node.name}'s", _CLONE)
         if facts.product_uuid and info.system_uuid.lower() == facts.product_uuid:

@@ -37,11 +37,13 @@ def _check_kernel(subject: NewHost) -> Iterator[Violation]:
         yield from _not_loaded(subject, "overlay", "the overlay file system is not available")
     for name in SYSCTLS:
         if facts.sysctls.get(name) == "absent" and "bridge" in name:
-            yield from _not_loaded(subject, "br_netfilter", f"sysctl {name} is not there")
+            yield from _not_loaded(subject, "br_netfilter", f"sysctl {name} does not exist")
         elif facts.sysctls.get(name) == "absent":
-            yield Violation(f"sysctl {name} is not there", "mount /proc/sys, or use a whole machine")
+            yield Violation(f"sysctl {name} does not exist", "mount /proc/sys, or use a host that is not a container")
         if facts.sysctls.get(name) == "read-only":
-            yield Violation(f"sysctl {name} cannot be written", "make /proc/sys writable, or use a whole machine")
+            yield Violation(
+                f"sysctl {name} cannot be written", "make /proc/sys writable, or use a host that is not a container"
+            )
     path = resolv_conf.required_file(subject.cluster, subject.host, subject.model)
     if path and not (facts.resolv_conf if path == resolv_conf.DEFAULT else path in facts.files):
         resolved = "install systemd-resolved, and run there: systemctl enable --now systemd-resolved"

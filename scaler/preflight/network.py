@@ -34,7 +34,7 @@ def _check_network(subject: NewHost) -> Iterator[Violation]:
     """Check that the host can join the cluster's network: kernel, subnet, MTU, and what the CNI driver requires."""
     network, nodes = subject.network, subject.state.nodes
     for why in network.refusals:
-        yield Violation(why, "correct the inventory, or the network's configuration")
+        yield Violation(why, "correct the inventory, or the CNI's configuration")
     yield from _unmet_needs(subject, network.needs)
     driver = cni.driver_for(subject.cluster.settings.cni)
     for item in driver.violations(network, subject.host, subject.facts, nodes):
@@ -49,8 +49,8 @@ def _pools(subject: NewHost) -> Iterator[Violation]:
     settings, cidrs = subject.cluster.settings, subject.network.cidrs
     for cidr in (cidr for services in settings.service_networks for cidr in overlapping(cidrs, services)):
         yield Violation(
-            f"the network's pods {cidr} overlap service_cidr {settings.service_cidr}",
-            "renumber one of them",
+            f"the CNI's pod network {cidr} overlaps service_cidr {settings.service_cidr}",
+            "move one of the two networks to another address range",
             warning=True,
         )
     for cidr in cidrs:
@@ -58,7 +58,7 @@ def _pools(subject: NewHost) -> Iterator[Violation]:
         of_family = [pods for pods in settings.pod_networks if (":" in pods) == (":" in cidr)]
         if of_family and not overlapping(of_family, cidr):
             yield Violation(
-                f"the network's pods are {cidr}, outside pod_cidr {settings.pod_cidr}, which kube-proxy goes by",
+                f"the CNI's pod network {cidr} is outside pod_cidr {settings.pod_cidr}, kube-proxy's clusterCIDR",
                 "correct pod_cidr",
                 warning=True,
             )
@@ -69,8 +69,8 @@ def _pools(subject: NewHost) -> Iterator[Violation]:
                 # Only a warning, since the existing nodes may have this route, too: for example 10.0.0.0/8 for a whole
                 # site, with the pods' range in it.
                 yield Violation(
-                    f"its route {route} overlaps the network's pods {cidr}",
-                    "remove the route, or renumber",
+                    f"its route {route} overlaps the CNI's pod network {cidr}",
+                    "remove the route, or change one of the two address ranges",
                     warning=True,
                 )
 
@@ -89,14 +89,16 @@ def _nodes_by_subnet(subject: NewHost) -> tuple[list[str], list[str]]:
 def _subnets(subject: NewHost) -> Iterator[Violation]:
     network, own = subject.network, subject.facts.with_prefix(subject.host.address)
     inside, outside = _nodes_by_subnet(subject)
-    if network.one_link and outside:
+    if network.needs_one_subnet and outside:
         yield Violation(
-            f"{_are(outside)} not in its subnet {own}, and {network.way} needs all nodes on one link",
-            "choose a host of that network, or another way for the pods",
+            f"{_are(outside)} not in its subnet {own}, "
+            f"and the CNI ({network.description}) needs all nodes in one subnet",
+            "choose a host in the nodes' subnet, or use a CNI mode with tunnels",
         )
     elif network.tunnels == "across subnets" and outside:
         yield Violation(
-            f"it will tunnel to {_named(outside)}, outside its subnet {own}, and not to {len(inside)} nodes inside",
+            f"pod traffic will use a tunnel to {_named(outside)}, outside the subnet {own}, "
+            f"and direct routes to the {len(inside)} nodes inside",
             warning=True,
         )
 
@@ -106,10 +108,10 @@ def _mtu(subject: NewHost) -> Iterator[Violation]:
     tunnels = network.tunnels != "across subnets" or _nodes_by_subnet(subject)[1]
     overhead = network.overhead if tunnels else 0
     if link and network.mtu and network.mtu + overhead > link.mtu:
-        tunnel = f" and {overhead} bytes of tunnel" if overhead else ""
+        tunnel = f" plus {overhead} bytes of tunnel headers" if overhead else ""
         yield Violation(
             f"pods have an MTU of {network.mtu}{tunnel}, and {link.name} has {link.mtu}: full packets would be lost",
-            f"raise the MTU of {link.name}, or lower that of the network",
+            f"raise the MTU of {link.name}, or lower the CNI's MTU",
         )
 
 
@@ -153,32 +155,33 @@ def _check_proxy(subject: NewHost) -> Iterator[Violation]:
     settings, existing = subject.cluster.settings, subject.existing
     mode = settings.kube_proxy_mode or existing.mode or proxy.DEFAULT_MODE
     if existing.why:
-        remedy = "see that it is theirs" if settings.kube_proxy_mode else "set kube_proxy_mode in the inventory"
+        remedy = f"check that they use {mode}" if settings.kube_proxy_mode else "set kube_proxy_mode in the inventory"
         yield Violation(
-            f"the kube-proxy mode of the existing nodes is unknown ({existing.why}): it gets {mode}",
+            f"the kube-proxy mode of the existing nodes is unknown ({existing.why}): the new node gets {mode}",
             remedy,
             warning=True,
         )
     if existing.mode and existing.mode != mode:
         yield Violation(
             f"kube_proxy_mode is {mode} in the inventory, and {existing.mode} on {existing.host}",
-            "correct the inventory, or leave kube_proxy_mode out: a new node gets that of the existing ones",
+            "correct the inventory, or leave kube_proxy_mode out: a new node then gets the mode of the others",
         )
     scheduler = settings.kube_proxy_ipvs_scheduler or existing.scheduler
     if mode == "ipvs" and existing.scheduler and scheduler != existing.scheduler:
         yield Violation(
             f"kube_proxy_ipvs_scheduler is {scheduler} in the inventory, and {existing.scheduler} on {existing.host}",
-            "correct the inventory, or leave it out",
+            "correct the inventory, or leave kube_proxy_ipvs_scheduler out",
         )
-    if mode == "none" and subject.network.way and not subject.network.replaces_proxy and not existing.in_pods:
+    if mode == "none" and subject.network.description and not subject.network.replaces_proxy and not existing.in_pods:
         yield Violation(
-            f"it gets no kube-proxy, and {subject.network.way} does not replace it",
-            "see who forwards Services there",
+            f"Services may not work: the node gets no kube-proxy, "
+            f"and no replacement was found in the CNI ({subject.network.description})",
+            "check that another component implements Services on the node",
             warning=True,
         )
     if mode not in {"none", existing.mode} and subject.network.replaces_proxy:
         yield Violation(
-            f"kube_proxy_mode is {mode}, and {subject.network.way} replaces kube-proxy",
+            f"kube_proxy_mode is {mode}, but the CNI ({subject.network.description}) replaces kube-proxy",
             "set kube_proxy_mode: none",
         )
     own = subject.cluster.variables_of(subject.host).get("kube_proxy_config")
@@ -191,7 +194,7 @@ def _proxy_needs(subject: NewHost, mode: str, scheduler: str) -> Iterator[Violat
     """Yield a violation for everything that kube-proxy lacks on the host in ``mode``."""
     version = subject.cluster.settings.kubernetes_version
     if why := proxy.refusal(mode, version):
-        yield Violation(why, "choose another mode")
+        yield Violation(why, "choose another kube_proxy_mode")
     if why := proxy.misreads(mode, version, subject.facts.nft):
         yield Violation(why, "set kubernetes_version to a newer patch, or use mode iptables")
     if why := proxy.warning(mode, version):
@@ -228,7 +231,7 @@ def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
                 )
             case "unknown":
                 yield Violation(
-                    f"whether its kernel has {module} cannot be seen, which {what} needs",
+                    f"cannot check for the kernel module {module}, which {what} needs",
                     f"try modprobe {module} there",
                     warning=True,
                 )
@@ -240,7 +243,7 @@ def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
             "boot a newer kernel",
             warning=facts.os_id in _BACKPORTED,
         )
-    for unit, what in needs.rivals.items():
+    for unit, what in needs.conflicting_units.items():
         if unit in facts.active:
             yield Violation(f"{unit} runs there: {what}", f"systemctl disable --now {unit} there")
     for listener in facts.listeners:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Settings
 
-_NETWORK = "check routes and firewalls from there"
+_NETWORK = "check routes and firewalls between the host and the API servers"
 
 
 def _check_routes(subject: NewHost) -> Iterator[Violation]:
@@ -25,7 +25,9 @@ def _check_routes(subject: NewHost) -> Iterator[Violation]:
         node = "" if text in pod_cidrs else subject.site_routes.get(text)
         shared = f", as on node {node}: addresses in that route may be unreachable" if node else ""
         yield Violation(
-            f"its route {text} overlaps the {network}{shared}", "remove the route, or renumber", warning=bool(node)
+            f"its route {text} overlaps the {network}{shared}",
+            "remove the route, or change one of the two address ranges",
+            warning=bool(node),
         )
 
 
@@ -63,7 +65,7 @@ def _check_reach(subject: NewHost) -> Iterator[Violation]:
         if reach.endpoint == endpoint and reach.error:
             yield Violation(*split_remedy(f"cannot reach the API through {endpoint}: {reach.error}", _NETWORK))
     for each in subject.facts.proxied:
-        effect = f"that fails: {each.error}" if each.error else "the node would depend on it"
+        effect = f"that fails: {each.error}" if each.error else "the node would depend on the proxy"
         yield Violation(
             f"its services connect to {each.target} through the proxy {each.proxy} ({each.source}); {effect}",
             f"add {each.target.rpartition(':')[0]} and the masters to NO_PROXY there, then systemctl daemon-reexec",

@@ -25,7 +25,7 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
     yield from _glibc(subject)
     if not subject.gets_own_files and (settings.containerd_proxy or settings.registry_mirrors):
         yield Violation(
-            "it gets the runtime's files of the existing nodes: containerd_proxy and registry_mirrors have no effect",
+            "the runtime is configured as on the existing nodes: containerd_proxy and registry_mirrors have no effect",
             warning=True,
         )
     if model and (docker := docker_of(model, settings.kubernetes_version)):
@@ -46,7 +46,7 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
         )
         return
     if not versions.parts(version):
-        yield Violation("containerd --version prints no version", "see whether containerd runs there at all")
+        yield Violation("containerd --version prints no version", "repair or reinstall containerd on the host")
         return
     refused = list(_out_of_bounds(subject, version, distribution=distribution))
     yield from refused or _within_bounds(subject, version, distribution=distribution)
@@ -151,8 +151,8 @@ def _within_bounds(subject: NewHost, version: str, *, distribution: bool) -> Ite
     names = settings.containerd_version or ""
     if distribution and versions.reached(version, "2.0") != versions.reached(names, "2.0"):
         yield Violation(
-            f"containerd is {version}, and containerd_version is {names or 'not set'}: its file would be in the "
-            "other's form",
+            f"containerd is {version}, and containerd_version is {names or 'not set'}: config.toml would have "
+            "the wrong format",
             f"set containerd_version: {'.'.join(map(str, versions.parts(version)[:3]))}",
             # A new containerd reads the old format, but an old one does not read the new format.
             warning=versions.reached(version, "2.0"),
@@ -170,11 +170,11 @@ def _check_images(subject: NewHost) -> Iterator[Violation]:
     for pull in subject.facts.pulls:
         if pull.status == HTTPStatus.OK:
             continue
-        way = f" through the proxy {pull.proxy} ({pull.source})" if pull.proxy else ""
+        via = f" through the proxy {pull.proxy} ({pull.source})" if pull.proxy else ""
         variable = "pause_image" if pull.target == subject.cluster.settings.pause_image else "verify_image"
         yield Violation(
-            f"containerd cannot pull {pull.target}{way}: {pull.error or f'HTTP status {pull.status}'}",
-            f"set {variable} to one that the host can pull, set containerd_proxy or registry_mirrors, or add its "
+            f"containerd cannot pull {pull.target}{via}: {pull.error or f'HTTP status {pull.status}'}",
+            f"set {variable} to an image that the host can pull, set containerd_proxy or registry_mirrors, or add its "
             "archive to images",
             # The kubelet may have credentials, and a busy registry may answer later.
             warning=pull.status not in {0, HTTPStatus.NOT_FOUND},

@@ -53,12 +53,12 @@ def _check_system(subject: NewHost) -> Iterator[Violation]:
     if not family:
         yield Violation(
             f"runs {name}, whose package names and paths scaler does not know; {configured}'s are used",
-            "set operating_system to the one it is most like",
+            "set operating_system to the most similar supported system",
             warning=True,
         )
     elif family != configured:
         yield Violation(
-            f"runs {name}, and its operating_system is {configured}: paths may be others",
+            f"runs {name}, and its operating_system is {configured}: package names and paths may be wrong",
             f"set operating_system: {family} for it",
             warning=True,
         )
@@ -112,7 +112,7 @@ def _check_clock(subject: NewHost) -> Iterator[Violation]:
         side = "ahead of" if offset > 0 else "behind"
         yield Violation(
             f"its clock is {abs(offset):.1f} s {side} this machine's",
-            "set up chrony or systemd-timesyncd on both",
+            "set up chrony or systemd-timesyncd on both machines",
             warning=certain <= FAIL_SECONDS,
         )
 

@@ -146,7 +146,7 @@ def violations(kube: Kube, joining: Host) -> list[str]:
 def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks(kube: Kube) -> None:
     kube.create(MESH)
     kube.create([node("n1", 31)])
-    assert read(kube).way.endswith("BGP full mesh, AS 64512, IP-in-IP across subnets, pool 10.244.0.0/16")
+    assert read(kube).description.endswith("BGP full mesh, AS 64512, IP-in-IP across subnets, pool 10.244.0.0/16")
     assert (violations(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
     kube.create([*manifests.block("n1", "10.244.5.0/26", "n1", "n1"), *manifests.block("w1", "10.244.6.0/26", "w1")])
     kube.delete(resources.NODES, ["n1"])
@@ -172,7 +172,7 @@ def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks
 )
 def test_each_tunnel_is_read_joined_and_left(kube: Kube, pool: JsonObject, way: str) -> None:
     kube.create([manifests.daemonset(), manifests.config(), pool, node("n1", 31)])
-    assert read(kube).way.endswith(way)
+    assert read(kube).description.endswith(way)
     assert DRIVER.join(clients(kube), [N1]) == {}
     kube.create(manifests.block("n1", "10.244.5.0/26", "n1"))
     kube.delete(resources.NODES, ["n1"])
@@ -183,13 +183,13 @@ def test_each_tunnel_is_read_joined_and_left(kube: Kube, pool: JsonObject, way: 
 def test_vxlan_without_bgp_has_no_peers(kube: Kube) -> None:
     kube.create([manifests.daemonset(), manifests.config("vxlan"), manifests.pool(vxlan="Always"), node("n1", 31)])
     network = read(kube)
-    assert network.way.endswith("datastore kubernetes: VXLAN, pool 10.244.0.0/16")
+    assert network.description.endswith("datastore kubernetes: VXLAN, pool 10.244.0.0/16")
     assert (network.needs.ports, DRIVER.join(clients(kube), [N1]), violations(kube, N1)) == ({}, {}, [])
 
 
 def test_policy_only_needs_no_objects(kube: Kube) -> None:
     kube.create([manifests.daemonset(), manifests.config("none"), node("n1", 31)])
-    assert read(kube).way.endswith("policy only, on top of another network")
+    assert read(kube).description.endswith("policy only, on top of another network")
     assert (DRIVER.join(clients(kube), [N1]), DRIVER.leave(clients(kube), [N1])) == ({}, {})
 
 
@@ -225,7 +225,7 @@ def test_a_reflector_that_is_not_ready_does_not_count(kube: Kube) -> None:
 
 def test_a_node_without_a_bgp_peer_is_refused(kube: Kube) -> None:
     kube.create(SELECTED)
-    assert "no BGPPeer would give it a peer" in violations(kube, N1)[0]
+    assert "no BGPPeer selects this node" in violations(kube, N1)[0]
 
 
 def test_where_each_node_has_its_own_peers_the_new_one_gets_them_both_ways(kube: Kube) -> None:

@@ -137,7 +137,8 @@ def test_a_host_that_is_cut_off_is_not_known_in_time(status: StatusCommand) -> N
     finally:
         status.cluster.hosts[lb].mend()
     assert seen.code == 4
-    assert any(problem.startswith(f"host {lb}: not known") for problem in seen.problems)
+    assert seen.problems[0].startswith(f"host {lb} (")
+    assert f"host {lb}" in [each["what"] for each in seen.data["unknown"]]
     assert {node["name"] for node in seen.data["nodes"]} == {"m1", "n1"}
     assert seen.data["told_by"] == "m1"
     # Ten seconds of asking; the rest is Python and the inventory on a busy machine.

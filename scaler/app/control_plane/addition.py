@@ -90,7 +90,7 @@ def inspect(
     if wrong:
         raise PreflightError(
             f"the inventory's etcd_version {cluster.settings.etcd_version} is not the cluster's {wrong[0]}",
-            hint="a new member has the minor of the others; correct etcd_version",
+            hint="set etcd_version to the minor version of the running members",
         )
     settings = cluster.settings
     old = etcd_versions.check_kubernetes(settings.etcd_version, settings.kubernetes_version)
@@ -133,7 +133,7 @@ def _inspect_cluster(
             raise PreflightError(
                 f"the inventory's kubernetes_version {cluster.settings.kubernetes_version} is not the masters' "
                 f"{state.server_version}",
-                hint="a new master runs what the others run; correct kubernetes_version",
+                hint="set kubernetes_version to the version of the running masters",
             )
     session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     running = parity.RunningHosts(session, becomes, lost)

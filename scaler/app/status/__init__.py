@@ -9,11 +9,11 @@ from cryptography import x509
 
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
+from scaler.app.leaving_hosts import is_silent
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status import installer, pools
-from scaler.app.status.api import ApiSnapshot
 from scaler.app.status.hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -33,7 +33,7 @@ from scaler.model.status import (
 )
 from scaler.pki import bundles
 from scaler.plan import membership
-from scaler.plan.membership import RowKind
+from scaler.plan.health import Problem, group_by_cause
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from scaler.drivers.lb import Backend, Balancer
     from scaler.model.inventory import Cluster
     from scaler.model.status import EtcdSnapshot, NodeSnapshot
-    from scaler.plan.health import Problem
 
 # The search for clients of single masters finds only warnings, so it ends this long after the start.
 _CLIENTS_SECONDS = 10.0
@@ -56,12 +55,12 @@ def collect(session: Session) -> Status:
     cluster, clock = session.cluster, session.clock
     queried, left = status_hosts.balancers(cluster)
     hosts = status_hosts.queried_hosts(cluster, queried)
-    fronts = {balancer.host.name: balancer for balancer in queried if balancer.host is not None}
+    balancer_on = {balancer.host.name: balancer for balancer in queried if balancer.host is not None}
     snapshots = {name: HostSnapshot() for name in hosts}
-    api = ApiSnapshot(why=timeout_error(SECONDS).message)
+    api = status_api.ApiSnapshot(why=timeout_error(SECONDS).message)
     work: dict[str, Callable[[], Any]] = {"api": partial(status_api.inspect, session, api)}
     for name, host in hosts.items():
-        work[f"host {name}"] = partial(status_hosts.inspect, session, host, fronts.get(name), snapshots[name])
+        work[f"host {name}"] = partial(status_hosts.inspect, session, host, balancer_on.get(name), snapshots[name])
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, cluster.settings.api_server_port)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
@@ -70,10 +69,10 @@ def collect(session: Session) -> Status:
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
         api.why = api.why if api.version else failed.message
         api.nodes, api.system = failed, failed if api.system is None else api.system
-    seen = {
+    running = {
         name: snapshot.running for name, snapshot in snapshots.items() if not isinstance(snapshot.running, ScalerError)
     }
-    clients = api_clients.find_clients(session, seen, seconds=Exact(max(0.0, end - clock.monotonic())))
+    clients = api_clients.find_clients(session, running, seconds=Exact(max(0.0, end - clock.monotonic())))
     status = _combine(session, api, snapshots, results, queried, left)
     mismatch = installer.compare(cluster, status)
     power = pools.power_states(cluster, {node.name for node in status.nodes or () if node.ready})
@@ -84,12 +83,12 @@ def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:
     """Return the error with which the command ends; None if there is no problem, apart from warnings."""
     if not status.answered:
         return UnreachableError(
-            f"nothing of cluster {status.cluster} answers", hint="check this machine's network, then the hosts"
+            f"no host and no API server of cluster {status.cluster} answers",
+            hint="check this machine's network, then the hosts",
         )
-    wrong = [problem for problem in found if not problem.warning]
-    if wrong:
-        count = "1 problem" if len(wrong) == 1 else f"{len(wrong)} problems"
-        return PreflightError(f"cluster {status.cluster} is unhealthy: {count}", hint="each problem has its next step")
+    if causes := [cause for cause, *_ in group_by_cause(found) if not cause.warning]:
+        count = "1 problem" if len(causes) == 1 else f"{len(causes)} problems"
+        return PreflightError(f"cluster {status.cluster} is unhealthy: {count}", hint="see 'next' at each problem")
     return None
 
 
@@ -100,7 +99,7 @@ def has_changed(cluster: Cluster) -> bool:
 
 def _combine(
     session: Session,
-    api: ApiSnapshot,
+    api: status_api.ApiSnapshot,
     snapshots: Mapping[str, HostSnapshot],
     results: Mapping[str, Any],
     queried: list[Balancer],
@@ -109,7 +108,7 @@ def _combine(
     cluster, settings = session.cluster, session.cluster.settings
     etcd, unknown = status_etcd.combine(cluster, snapshots)
     unknown += [
-        _unknown(f"host {name}", snapshot.running)
+        _unknown(f"host {name}", snapshot.running, host=name, down_host=_if_down(name, snapshot))
         for name, snapshot in snapshots.items()
         if isinstance(snapshot.running, UnreachableError)
     ]
@@ -117,20 +116,21 @@ def _combine(
     unknown += [
         Unknown(what=f"load balancer {b.name}", why=b.why)
         for b in balancers
-        if b.why and not (b.name in snapshots and snapshots[b.name].away)
+        if b.why and not (b.name in snapshots and snapshots[b.name].ssh_error)
     ]
     unknown += [
         _unknown(f"whether {name} holds the VIP", snapshot.vip)
         for name, snapshot in snapshots.items()
         if isinstance(snapshot.vip, ScalerError)
         and settings.vip
-        and not snapshot.away
+        and not snapshot.ssh_error
         and name in {b.name for b in balancers}
     ]
     nodes = api.nodes if not isinstance(api.nodes, ScalerError) else None
     certificates, unread = _certificates(cluster, snapshots, results, nodes or ())
     unknown += unread
     system = api.system if not isinstance(api.system, ScalerError) else None
+    network = api.network if not isinstance(api.network, ScalerError) else None
     failed = {
         what: part or timeout_error(SECONDS)
         for what, part in (("nodes", api.nodes), (_SYSTEM, api.system))
@@ -143,15 +143,15 @@ def _combine(
     masters = []
     for master in cluster.masters:
         running = snapshots[master.name].running
-        seen = api.masters.get(master.name) or status_api.master_seen(master, timeout_error(SECONDS))
+        server = api.masters.get(master.name) or status_api.master_snapshot(master, timeout_error(SECONDS))
         servers = None if isinstance(running, ScalerError) else running.etcd_servers
-        masters.append(seen.model_copy(update={"etcd_servers": servers}))
+        masters.append(server.model_copy(update={"etcd_servers": servers}))
     if isinstance(api.network, ScalerError):
         unknown.append(_unknown(f"how the network ({settings.cni}) is set up", api.network))
     elif isinstance(api.etcd_list, ScalerError):
         unknown.append(_unknown(f"which etcd members the network ({settings.cni}) uses", api.etcd_list))
     listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
-    there = {node.name for node in nodes or ()}
+    registered = {node.name for node in nodes or ()}
     table = _membership(cluster, snapshots, balancers, nodes)
     return Status(
         cluster=cluster.name,
@@ -162,9 +162,10 @@ def _combine(
         unauthorized=str(settings.admin_kubeconfig) if api.unauthorized else "",
         answered_by=api.answered_by,
         version=api.version,
-        cni=api.network if isinstance(api.network, str) else settings.cni,
+        cni=network.description if network else settings.cni,
+        uses_node_cidrs=network.uses_node_cidrs if network else True,
         proxy=_proxies(snapshots),
-        hosts={name: snapshot.away for name, snapshot in snapshots.items()},
+        hosts={name: snapshot.ssh_error for name, snapshot in snapshots.items()},
         nodes=nodes,
         masters=tuple(masters),
         etcd=etcd,
@@ -177,8 +178,8 @@ def _combine(
         differences=tuple(table.differences()),
         repairs=_repairs(cluster, table),
         cni_etcd_list=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
-        missing_nodes=tuple(sorted(listed - there)) if nodes is not None else (),
-        foreign_nodes=tuple(sorted(there - listed - {host.name for host in cluster.masters})),
+        missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
+        foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
         runs=history.summaries(cluster.name),
         lock=lock.inspect(cluster.name),
         lease=None if system is None else lease.summary(system),
@@ -186,8 +187,13 @@ def _combine(
     )
 
 
-def _unknown(what: str, error: ScalerError) -> Unknown:
-    return Unknown(what=what, why=error.message, next=error.hint)
+def _unknown(what: str, error: ScalerError, *, host: str = "", down_host: str = "") -> Unknown:
+    return Unknown(what=what, why=error.message, next=error.hint, host=host, down_host=down_host)
+
+
+def _if_down(name: str, snapshot: HostSnapshot) -> str:
+    # A host that refuses the login is running, so its other problems have their own causes.
+    return name if isinstance(snapshot.running, ScalerError) and is_silent(snapshot.running) else ""
 
 
 def _balancer(
@@ -200,11 +206,11 @@ def _balancer(
     if isinstance(serving, ScalerError):
         return BalancerSnapshot(name=balancer.name, why=serving.message, vip=held)
     names = {master.address: master.name for master in cluster.masters}
-    seen = [
+    backends = [
         BackendSnapshot(name=names.get(b.address, b.address), up=b.up, reason=b.reason, no_answer=b.no_answer)
         for b in serving
     ]
-    return BalancerSnapshot(name=balancer.name, backends=tuple(seen), vip=held)
+    return BalancerSnapshot(name=balancer.name, backends=tuple(backends), vip=held)
 
 
 def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
@@ -226,13 +232,19 @@ def _certificates(
     for master in cluster.masters:
         shown = results[f"tls {master.name}"]
         if isinstance(shown, ScalerError):
-            unknown.append(_unknown(f"certificate of {master.name}'s API server", shown))
+            unknown.append(
+                _unknown(
+                    f"certificate of {master.name}'s API server",
+                    shown,
+                    down_host=_if_down(master.name, snapshots[master.name]),
+                )
+            )
         else:
             pems.append((master.name, cluster.settings.endpoint_for(master, master=True), shown.encode()))
     for name, snapshot in snapshots.items():
         if not isinstance(snapshot.running, ScalerError):
             pems += [(name, what, pem.encode()) for what, many in snapshot.running.certificates.items() for pem in many]
-        elif not snapshot.away:
+        elif not snapshot.ssh_error:
             unknown.append(_unknown(f"what runs on {name}", snapshot.running))
     here, unread = _own_certificates(cluster)
     # A Node that is newer than its entry has joined again, with other certificates.
@@ -281,13 +293,13 @@ def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> Etcd
     # The command refuses an etcd that is unhealthy, or that differs from the inventory.
     refused = command in cluster.settings.refused_commands or down or urls != set(listed.values())
     advice = found.manual_update(urls) if found.obstacle or refused else f"repair it: scaler {command} {host.name}"
-    return EtcdListMismatch(message=difference, next=advice, works=found.reaches(urls - down))
+    return EtcdListMismatch(message=difference, next=advice, has_healthy_member=found.reaches(urls - down))
 
 
 def _repairs(cluster: Cluster, table: membership.MembershipTable) -> dict[str, tuple[str, ...]]:
     """Return the masters with which add-master repairs backends or --etcd-servers, by the difference."""
     found: dict[str, tuple[str, ...]] = {}
-    for row in (row for row in table.rows if row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}):
+    for row in (row for row in table.rows if row.kind in {membership.RowKind.BACKENDS, membership.RowKind.ETCD_LIST}):
         first = next(other for other in table.rows if other.of_etcd is row.of_etcd)
         listed = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
         if listed == set(first.hosts):

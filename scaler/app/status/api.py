@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
-from scaler.drivers.cni import CniClients
 from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
@@ -23,6 +22,7 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import Kube
     from scaler.model.etcd_list import EtcdList
     from scaler.model.inventory import Host
+    from scaler.model.network import Network
     from scaler.model.state import Node
 
 # The timeout of one request: what a master that is down costs, and enough for one that is only busy.
@@ -41,47 +41,47 @@ class ApiSnapshot:
     version: str = ""
     nodes: tuple[NodeSnapshot, ...] | ScalerError | None = None
     system: list[dict[str, Any]] | ScalerError | None = None
-    network: str | ScalerError | None = None
+    network: Network | ScalerError | None = None
     etcd_list: EtcdList | ScalerError | None = None
 
 
-def inspect(session: Session, seen: ApiSnapshot) -> None:
+def inspect(session: Session, snapshot: ApiSnapshot) -> None:
     """Query whether the endpoint and every API server are ready, and read the rest from the first one that is."""
     cluster, endpoint = session.cluster, session.kube.within(_REQUEST_SECONDS)
     clients = {"": endpoint} | {
         m.name: endpoint.at(cluster.settings.endpoint_for(m, master=True)) for m in cluster.masters
     }
     results = run_each(clients, lambda name: _ready_version(clients[name]), seconds=2 * _REQUEST_SECONDS)
-    seen.masters = {m.name: master_seen(m, results[m.name]) for m in cluster.masters}
+    snapshot.masters = {m.name: master_snapshot(m, results[m.name]) for m in cluster.masters}
     ready = [name for name, version in results.items() if isinstance(version, str)]
     through = results[""]
-    seen.why = "" if isinstance(through, str | UnauthorizedError) else _reason(through)
+    snapshot.why = "" if isinstance(through, str | UnauthorizedError) else _reason(through)
     if not ready:
-        seen.unauthorized = next((each for each in results.values() if isinstance(each, UnauthorizedError)), None)
-        silent = any(master.no_answer for master in seen.masters.values())
+        snapshot.unauthorized = next((each for each in results.values() if isinstance(each, UnauthorizedError)), None)
+        silent = any(master.no_answer for master in snapshot.masters.values())
         why = "no answer from a ready API server" if silent else "no API server is ready"
-        seen.nodes = seen.system = seen.unauthorized or UnreachableError(why)
+        snapshot.nodes = snapshot.system = snapshot.unauthorized or UnreachableError(why)
         return
-    seen.answered_by, seen.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
-    driver, cni_clients = cni.driver_for(cluster.settings.cni), CniClients(cluster, kube, session.ssh, session.etcd)
+    snapshot.answered_by, snapshot.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
+    driver, cni_clients = cni.driver_for(cluster.settings.cni), cni.CniClients(cluster, kube, session.ssh, session.etcd)
     reads: dict[str, Callable[[], Any]] = {
         "requests": lambda: csrs(kube),
         "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
         "journals": lambda: download(kube, session.clock, cluster.name),
-        "network": lambda: driver.read(cni_clients).way,
+        "network": lambda: driver.read(cni_clients),
         "etcd list": lambda: driver.etcd_list(cni_clients),
     }
-    with Threads(1, leaves=True) as pool:
+    with Threads(1, wait_on_exit=False) as pool:
         # Thousands of Nodes may take all the time that status has, as long as each page arrives in time.
         listing = pool.submit(catch_error, lambda: nodes(kube))
         read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
-        seen.system, seen.network, seen.etcd_list = read["system"], read["network"], read["etcd list"]
+        snapshot.system, snapshot.network, snapshot.etcd_list = read["system"], read["network"], read["etcd list"]
         found, requests, hosts = listing.result(), read["requests"], cluster.hosts()
     if isinstance(found, ScalerError):
-        seen.nodes = found
+        snapshot.nodes = found
         return
-    waits = {} if isinstance(requests, ScalerError) else waiting(requests, found, hosts)
-    seen.nodes = tuple(_node(node, hosts.get(node.name), waits.get(node.name, Waiting())) for node in found)
+    pending = {} if isinstance(requests, ScalerError) else waiting(requests, found, hosts)
+    snapshot.nodes = tuple(_node(node, hosts.get(node.name), pending.get(node.name, Waiting())) for node in found)
 
 
 def _ready_version(kube: Kube) -> str:
@@ -93,7 +93,7 @@ def _reason(error: ScalerError) -> str:
     return error.why if isinstance(error, SilentServerError) else error.message
 
 
-def master_seen(host: Host, result: str | ScalerError) -> MasterSnapshot:
+def master_snapshot(host: Host, result: str | ScalerError) -> MasterSnapshot:
     """Return a master with its version or its error; it is not ready only if it says so, or the connection fails."""
     if isinstance(result, str):
         return MasterSnapshot(name=host.name, address=host.address, ready=True, version=result)
@@ -106,7 +106,7 @@ def master_seen(host: Host, result: str | ScalerError) -> MasterSnapshot:
     )
 
 
-def _node(node: Node, host: Host | None, waits: Waiting) -> NodeSnapshot:
+def _node(node: Node, host: Host | None, pending: Waiting) -> NodeSnapshot:
     listed = host.address if host else ""
     internal = {each.address for each in node.status.addresses if each.type == "InternalIP"}
     # A host with only a DNS name has the address of its Node.
@@ -123,9 +123,9 @@ def _node(node: Node, host: Host | None, waits: Waiting) -> NodeSnapshot:
         pod_cidr=node.spec.pod_cidr or "",
         created=node.metadata.created,
         inventory_address=node.internal_ip if agrees else listed,
-        serving_request="" if waits.refusal else waits.request,
-        refused_request=waits.request if waits.refusal else "",
-        refused_why=waits.refusal,
+        serving_request="" if pending.refusal else pending.request,
+        refused_request=pending.request if pending.refusal else "",
+        refused_why=pending.refusal,
         deleting=node.metadata.deleted is not None,
         finalizers=node.metadata.finalizers,
         joining=node.metadata.annotations.get(RUN_ANNOTATION, ""),

@@ -49,7 +49,7 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
         # One alarm makes every member report itself as unhealthy, though they keep their leader.
         leaders = {s.leader for s in status.values() if s.leader}
     leader = leaders.pop() if len(leaders) == 1 else 0
-    seen = []
+    members = []
     for member, host in listed:
         alarms = tuple(sorted(alarm for owner, alarm in raised if int(owner) == member.id))
         base = MemberSnapshot(
@@ -62,17 +62,21 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
         )
         if host is None:
             unknown.append(
-                Unknown(what=f"etcd member {base.name}", why="its host is not in the inventory's group etcd")
-            )
-            seen.append(base)
-        else:
-            state = _own(snapshots[host.name], newest, learner=member.learner)
-            seen.append(base.model_copy(update={**state, "etcdctl": _etcdctl(cluster, host)}))
-            if seen[-1].healthy is None and not snapshots[host.name].away:
-                unknown.append(
-                    Unknown(what=f"etcd member {base.name}", why=seen[-1].why, next=_hint(snapshots[host.name]))
+                Unknown(
+                    what=f"etcd member {base.name}",
+                    why="its host is not in the inventory's group etcd",
+                    next="finish an unfinished run (scaler runs list), or add the host to that group",
                 )
-    return EtcdSnapshot(members=tuple(seen), leader=next((m.name for m in seen if m.leader), "")), unknown
+            )
+            members.append(base)
+        else:
+            state = _reported_state(snapshots[host.name], newest, learner=member.learner)
+            members.append(base.model_copy(update={**state, "etcdctl": _etcdctl(cluster, host)}))
+            if members[-1].healthy is None and not snapshots[host.name].ssh_error:
+                unknown.append(
+                    Unknown(what=f"etcd member {base.name}", why=members[-1].why, next=_hint(snapshots[host.name]))
+                )
+    return EtcdSnapshot(members=tuple(members), leader=next((m.name for m in members if m.leader), "")), unknown
 
 
 def _listed(
@@ -87,7 +91,7 @@ def _listed(
             return [
                 (m, next((by_url[u] for u in (*m.client_urls, *m.peer_urls) if u in by_url), None)) for m in members
             ], []
-    stand_in: list[tuple[Member, Host | None]] = [
+    from_inventory: list[tuple[Member, Host | None]] = [
         (
             Member(
                 id=_id(snapshots[host.name].member),
@@ -102,7 +106,7 @@ def _listed(
     ]
     failed = next((m for h in order if isinstance(m := snapshots[h.name].members, ScalerError)), None)
     why, hint = (failed.message, failed.hint) if failed else ("the inventory's group etcd is empty", "")
-    return stand_in, [Unknown(what="etcd's member list", why=why, next=hint)]
+    return from_inventory, [Unknown(what="etcd's member list", why=why, next=hint)]
 
 
 def _etcdctl(cluster: Cluster, host: Host) -> str:
@@ -124,14 +128,11 @@ def _id(status: MemberStatus | ScalerError) -> int:
     return status.header.member_id if isinstance(status, MemberStatus) else 0
 
 
-def _own(snapshot: HostSnapshot, newest: int, *, learner: bool) -> dict[str, object]:
+def _reported_state(snapshot: HostSnapshot, newest: int, *, learner: bool) -> dict[str, object]:
     """Return the state that a member reports; if it could not be queried, its health is unknown, not bad."""
     status = snapshot.member
-    if snapshot.away:
-        return {"healthy": None, "why": snapshot.away}
     if isinstance(status, ScalerError):
-        stopped = not isinstance(snapshot.running, ScalerError) and not snapshot.running.etcd_listens
-        if stopped:
+        if not isinstance(snapshot.running, ScalerError) and not snapshot.running.etcd_listens:
             return {"healthy": False, "state": MemberState.STOPPED, "why": "nothing listens on port 2379"}
         return {"why": status.message}
     quota = snapshot.running.quota if not isinstance(snapshot.running, ScalerError) else 0

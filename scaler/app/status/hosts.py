@@ -43,7 +43,7 @@ class HostSnapshot:
     vip: bool | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
 
     @property
-    def away(self) -> str:
+    def ssh_error(self) -> str:
         """Return why the host did not answer; empty if it did."""
         return self.running.message if isinstance(self.running, UnreachableError) else ""
 
@@ -63,51 +63,53 @@ def balancers(cluster: Cluster) -> tuple[list[Balancer], int]:
 
 def queried_hosts(cluster: Cluster, balancers: Sequence[Balancer]) -> dict[str, Host]:
     """Return the hosts to query by SSH; the state of other workers comes from the API."""
-    fronts = [balancer.host for balancer in balancers if balancer.host is not None]
-    return {host.name: host for host in (*cluster.masters, *cluster.etcd, *fronts)}
+    balancer_hosts = [balancer.host for balancer in balancers if balancer.host is not None]
+    return {host.name: host for host in (*cluster.masters, *cluster.etcd, *balancer_hosts)}
 
 
-def inspect(session: Session, host: Host, balancer: Balancer | None, seen: HostSnapshot) -> None:
+def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: HostSnapshot) -> None:
     """Query ``host`` for each of its roles; stop at once if it does not answer."""
     ssh, cluster = session.ssh, session.cluster
     has_etcd = any(host.name == other.name for other in cluster.etcd)
-    seen.running = _read_twice(
+    snapshot.running = _read_twice(
         lambda: running.inspect(ssh, host, etcd=has_etcd, client=cluster.settings.etcd_client),
         lambda first: isinstance(first, LostError),
     )
-    if isinstance(seen.running, UnreachableError):
-        seen.member = seen.health = seen.members = seen.backends = seen.vip = seen.running
+    if isinstance(snapshot.running, UnreachableError):
+        snapshot.member = snapshot.health = snapshot.members = snapshot.backends = snapshot.vip = snapshot.running
         return
     if balancer is not None:
-        seen.backends = _read_twice(
+        snapshot.backends = _read_twice(
             lambda: read_backends(session, balancer),
             lambda first: isinstance(first, ScalerError) or not all(each.up for each in first),
         )
         if cluster.settings.vip:
-            seen.vip = catch_error(lambda: cluster.settings.vip in interfaces(ssh, host))
+            snapshot.vip = catch_error(lambda: cluster.settings.vip in interfaces(ssh, host))
     if has_etcd:
-        etcd, listens = session.etcd_on(host), isinstance(seen.running, ScalerError) or seen.running.etcd_listens
-        seen.member = _read_twice(
-            lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])), lambda first: listens and _failed(first)
+        etcd, listens = (
+            session.etcd_on(host),
+            isinstance(snapshot.running, ScalerError) or snapshot.running.etcd_listens,
         )
-        if isinstance(seen.member, ScalerError):
-            seen.health = seen.members = seen.member
+        snapshot.member = _read_twice(
+            lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])),
+            lambda first: listens and isinstance(first, ScalerError),
+        )
+        if isinstance(snapshot.member, ScalerError):
+            snapshot.health = snapshot.members = snapshot.member
             return
-        seen.health = _read_twice(
+        snapshot.health = _read_twice(
             lambda: https.send(ssh, host, [_health(cluster, host)], seconds=3)[0],
             lambda first: isinstance(first, ScalerError) or first.status != HTTPStatus.OK,
         )
-        seen.members = _read_twice(etcd.members, lambda first: seen.etcd_healthy and _failed(first))
+        snapshot.members = _read_twice(
+            etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError)
+        )
 
 
-def _read_twice(read: Callable[[], T], doubtful: Callable[[T | ScalerError], bool]) -> T | ScalerError:
-    """Return the result or the error of ``read``; repeat it once if that is ``doubtful``: the host may only be busy."""
+def _read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:
+    """Return the result or the error of ``read``; repeat it once if it ``needs_retry``: the host may only be busy."""
     first = catch_error(read)
-    return catch_error(read) if doubtful(first) else first
-
-
-def _failed(result: object) -> bool:
-    return isinstance(result, ScalerError)
+    return catch_error(read) if needs_retry(first) else first
 
 
 def _health(cluster: Cluster, host: Host) -> https.Request:
@@ -128,7 +130,7 @@ def read_backends(session: Session, balancer: Balancer) -> tuple[Backend, ...]:
     cluster = session.cluster
 
     def play(*_: object, **__: object) -> Any:  # noqa: ANN401 - never a value
-        raise ScalerError("a status changes nothing")
+        raise ScalerError("internal error: status must not run a playbook")
 
     ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca.decode()
     return lb.driver_for(cluster.settings.loadbalancer).serving(

@@ -245,7 +245,7 @@ def check_version_skew(cluster: Cluster, state: ClusterState) -> None:
         raise PreflightError(
             f"the inventory's kubernetes_version {wanted} does not match the cluster's API server "
             f"{state.server_version}",
-            hint="a kubelet is never newer than the API server, and at most 2 minors older (3 from 1.28 on)",
+            hint="set kubernetes_version to that version, or up to 2 minor versions older (3 from 1.28 on)",
         )
 
 

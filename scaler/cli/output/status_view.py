@@ -6,14 +6,14 @@ from collections import Counter, defaultdict
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from rich.console import Group
+from rich.console import group as render_group
 from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
 from scaler.cli.output.hints import for_cluster
 from scaler.model.summaries import FEW, host_list, shown
-from scaler.plan.health import FULL, URGENT, WARN
+from scaler.plan.health import FULL, URGENT, WARN, Problem, group_by_cause
 from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 
     from scaler.model.status import BalancerSnapshot, MasterSnapshot, MemberSnapshot, NodeSnapshot, Status
-    from scaler.plan.health import Problem
 
 GOOD, BAD, DOUBT = "green", "red", "yellow"
 # With more nodes than this, those that are alike are only counted.
@@ -33,19 +32,15 @@ _WIDE = 10_000
 _UNITS = ((86400, "d"), (3600, "h"), (60, "m"), (1, "s"))
 
 
-def view(status: Status, problems: Sequence[Problem]) -> Group:
-    """Return the whole screen."""
-    return Group(*_parts(status, problems))
-
-
-def _parts(status: Status, problems: Sequence[Problem]) -> Iterator[RenderableType]:
+@render_group()
+def view(status: Status, problems: Sequence[Problem]) -> Iterator[RenderableType]:
+    """Yield the parts of the screen."""
     yield _head(status)
     tables = [_nodes(status, status.nodes)] if status.nodes is not None else []
     tables.append(_control_plane(status))
     tables += [_balancers(status)] if status.balancers else []
     for title, table in tables:
-        yield Text("")
-        yield Text(title, "bold")
+        yield Text(f"\n{title}", "bold")
         yield table
     yield Text("")
     yield from _lines(status)
@@ -53,21 +48,20 @@ def _parts(status: Status, problems: Sequence[Problem]) -> Iterator[RenderableTy
 
 
 def _head(status: Status) -> Text:
-    head = Text.assemble((f"cluster {status.cluster}", "bold"), f"  {status.at:%Y-%m-%d %H:%M:%S} UTC  API ")
-    head.append(status.endpoint + " ")
-    head.append("answers" if status.api else "does not answer", GOOD if status.api else BAD)
-    if status.answered_by:
-        head.append(f" (queried {status.answered_by} instead)", DOUBT)
-    if status.version:
-        head.append(f"  Kubernetes {status.version}")
-    return head
+    return Text.assemble(
+        (f"cluster {status.cluster}", "bold"),
+        f"  {status.at:%Y-%m-%d %H:%M:%S} UTC  API {status.endpoint} ",
+        ("answers", GOOD) if status.api else ("does not answer", BAD),
+        (f" (queried {status.answered_by} instead)", DOUBT) if status.answered_by else "",
+        f"  Kubernetes {status.version}" if status.version else "",
+    )
 
 
 class _Grid:
     """A table that leaves out ``optional`` columns, the last one first, where the terminal is too narrow for them."""
 
-    def __init__(self, *columns: str, optional: tuple[str, ...] = ()) -> None:
-        self._columns, self._optional = columns, optional
+    def __init__(self, *columns: str, optional: tuple[str, ...] = (), hidden: tuple[str, ...] = ()) -> None:
+        self._columns, self._optional, self._hidden = columns, optional, hidden
         self._rows: list[tuple[Text | str, ...]] = []
 
     def add_row(self, *cells: Text | str) -> None:
@@ -77,7 +71,7 @@ class _Grid:
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         """Yield the table with the columns for which there is room."""
         without = list(self._optional)
-        left_out: set[str] = set()
+        left_out = set(self._hidden)
         while not self._fits(table := self._table(left_out), console, options) and without:
             left_out.add(without.pop())
         yield table
@@ -98,7 +92,17 @@ class _Grid:
 
 def _nodes(status: Status, nodes: tuple[NodeSnapshot, ...]) -> tuple[str, _Grid]:
     ready = sum(node.ready for node in nodes)
-    table = _Grid("node", "state", "roles", "kubelet", "runtime", "pods", "age", optional=("pods", "runtime"))
+    table = _Grid(
+        "node",
+        "state",
+        "roles",
+        "kubelet",
+        "runtime",
+        "pod CIDR",
+        "age",
+        optional=("pod CIDR", "runtime"),
+        hidden=() if status.uses_node_cidrs else ("pod CIDR",),
+    )
     rows = [[node] for node in sorted(nodes, key=lambda node: node.name)] if len(nodes) <= MANY else _alike(nodes)
     for node, *others in rows[:MANY]:
         state = Text("Ready", GOOD) if node.ready else Text("not Ready", BAD)
@@ -133,7 +137,15 @@ def _control_plane(status: Status) -> tuple[str, _Grid]:
     title += f"etcd {_count([m.healthy for m in voting], 'voting members healthy')}, quorum {quorum(len(voting))}"
     title += f", leader {status.etcd.leader}" if status.etcd.leader else ", no leader known"
     table = _Grid(
-        "host", "API server", "etcd list", "etcd", "version", "db", "term", "behind", optional=("version", "db", "term")
+        "host",
+        "API server",
+        "--etcd-servers",
+        "etcd",
+        "version",
+        "db",
+        "term",
+        "raft lag",
+        optional=("version", "db", "term"),
     )
     members = {member.name: member for member in status.etcd.members}
     named = {member.url: member.name for member in status.etcd.members}
@@ -159,20 +171,19 @@ def _master(master: MasterSnapshot, named: dict[str, str]) -> tuple[Text, str]:
         None: Text("no answer" if master.no_answer else "unknown", DOUBT),
     }[master.ready]
     servers = master.etcd_servers
-    listed = "not known" if servers is None else ",".join(named.get(url, url) for url in servers)
+    listed = "unknown" if servers is None else ",".join(named.get(url, url) for url in servers)
     return state, listed
 
 
 def _member(member: MemberSnapshot | None) -> tuple[Text | str, ...]:
     if member is None:
-        return "", "", "", "", ""
-    states = {True: Text("healthy", GOOD), False: Text("not healthy", BAD), None: Text("not known", DOUBT)}
-    state = states[member.healthy]
+        return ()
+    state = {True: Text("healthy", GOOD), False: Text("not healthy", BAD), None: Text("unknown", DOUBT)}[member.healthy]
     for word in ("leader" if member.leader else "", "learner" if member.learner else "", *member.alarms):
         if word:
             state.append(f", {word}", BAD if word in member.alarms else "bold")
     if not member.db_bytes:
-        return state, member.version, "", "", ""
+        return state, member.version
     size = Text(f"{member.db_bytes / _MIB:.0f} MiB ({member.full:.0%})", BAD if member.full > FULL else "")
     return state, member.version, size, str(member.term), str(member.lag)
 
@@ -180,7 +191,7 @@ def _member(member: MemberSnapshot | None) -> tuple[Text | str, ...]:
 def _balancers(status: Status) -> tuple[str, _Grid]:
     table = _Grid("balancer", "backends", *(["VIP"] if status.vip else []))
     for balancer in status.balancers:
-        vip = {True: "holds it", False: "", None: "not known"}[balancer.vip]
+        vip = {True: "active", False: "", None: "unknown"}[balancer.vip]
         table.add_row(balancer.name, _backends(balancer), *([vip] if status.vip else []))
     if status.balancers_left:
         table.add_row(f"… {status.balancers_left} more were not queried")
@@ -189,7 +200,7 @@ def _balancers(status: Status) -> tuple[str, _Grid]:
 
 def _backends(balancer: BalancerSnapshot) -> Text:
     if balancer.backends is None:
-        return Text(f"not known: {balancer.why}", DOUBT)
+        return Text(f"unknown: {balancer.why}", DOUBT)
     cell = Text()
     for backend in balancer.backends:
         state = "up" if backend.up else "no answer" if backend.no_answer else "down"
@@ -229,12 +240,12 @@ def _proxy(status: Status) -> str:
     modes: dict[str, list[str]] = {}
     for host, mode in status.proxy.items():
         modes.setdefault(mode, []).append(host)
-    return "; ".join(f"{mode} ({', '.join(hosts)})" for mode, hosts in modes.items()) or "not known"
+    return "; ".join(f"{mode} ({', '.join(hosts)})" for mode, hosts in modes.items()) or "unknown"
 
 
 def _dns(status: Status) -> str:
     if status.dns is None:
-        return "not known"
+        return "unknown"
     if not status.dns.service:
         return "no Service at cluster_dns"
     return f"Service {status.dns.service}, {status.dns.endpoints} ready endpoints"
@@ -242,14 +253,14 @@ def _dns(status: Status) -> str:
 
 def _certificates(status: Status) -> Text:
     if not status.certificates:
-        return _line("certificates", "not known", DOUBT)
+        return _line("certificates", "unknown", DOUBT)
     first = status.certificates[0]
     left = first.left(status.at)
     soon = sum(each.left(status.at) < WARN for each in status.certificates)
     style = BAD if left < URGENT else DOUBT if left < WARN else ""
-    count = f"{len(status.certificates)} seen; {soon or 'none'} end within {WARN.days} days; "
-    end = "has expired" if left < timedelta(0) else f"in {left.days} days"
-    return _line("certificates", count + f"first: {first.what} of {first.host} {end}", style)
+    count = f"{len(status.certificates)} checked; {soon or 'none'} expire within {WARN.days} days; "
+    end = "has expired" if left < timedelta(0) else f"expires in {left.days} days"
+    return _line("certificates", count + f"earliest: {first.what} on {first.host} {end}", style)
 
 
 def _worker_certificates(status: Status) -> Iterator[Text]:
@@ -257,19 +268,21 @@ def _worker_certificates(status: Status) -> Iterator[Text]:
     read = {each.host for each in status.certificates} | {master.name for master in status.masters}
     unread = sum(node.name not in read and bool(node.inventory_address) for node in status.nodes or ())
     times = [each.read_at for each in status.certificates if each.read_at]
-    parts = [f"{len(times)} as read on {min(times):%Y-%m-%d %H:%M} UTC"] if times else []
-    parts += [for_cluster(f"{unread} not read: scaler certs list")] if unread else []
+    parts = [f"{len(times)} last checked on {min(times):%Y-%m-%d %H:%M} UTC"] if times else []
+    parts += [for_cluster(f"{unread} not checked; to check them: scaler certs list")] if unread else []
     if parts:
-        yield _line("", f"of workers: {'; '.join(parts)}")
+        yield _line("", f"workers: {'; '.join(parts)}")
 
 
 def _problems(problems: Sequence[Problem]) -> Iterator[Text]:
     yield Text("")
     if not problems:
         yield Text("healthy", f"bold {GOOD}")
-    for problem, *others in _similar(problems):
+    related = {cause: effects for cause, *effects in group_by_cause(problems)}
+    for problem, *others in _similar(list(related)):
         style = DOUBT if problem.warning else BAD
         yield Text.assemble(("! " if problem.warning else "✗ ", style), (for_cluster(problem.message), style))
+        yield from (Text(f"  related: {for_cluster(each.message)}") for each in related[problem])
         yield Text(f"  next: {for_cluster(problem.next)}")
         if others:
             yield Text(f"  likewise: {shown(host_list(other.node for other in others))}", style)

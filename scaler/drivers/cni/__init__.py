@@ -116,7 +116,7 @@ class Plain:
 
     def read(self, clients: CniClients) -> Network:
         """Return a network without any needs."""
-        return Network(way=clients.cluster.settings.cni)
+        return Network(description=clients.cluster.settings.cni)
 
     def examine(self, clients: CniClients, network: Network) -> Network:
         """Return ``network`` as it is: preflight needs no more."""

@@ -53,17 +53,18 @@ class Cilium(Plain):
         tunnels: Literal["never", "across subnets", "always"] = "always" if tunnel else "never"
         direct = not tunnel and conf.get("auto-direct-node-routes", "false") == "true"
         return Network(
-            way=f"cilium {found.version}, {tunnel or 'native routing'}, {proxy}, addresses by {_ipam(conf)}",
+            description=f"cilium {found.version}, {tunnel or 'native routing'}, {proxy}, IPAM {_ipam(conf)}",
+            uses_node_cidrs=_ipam(conf) == "kubernetes",
             needs=Needs(modules=modules, kernel=kernel, kernel_for=what),
             # This is the MTU of the link: Cilium subtracts the tunnel's headers itself.
             mtu=int(mtu) if (mtu := conf.get("mtu", "")).isdigit() else 0,
             cidrs=cidrs or (clients.cluster.settings.pod_networks if _ipam(conf) == "kubernetes" else ()),
             tunnels=tunnels,
-            one_link=direct and conf.get("direct-routing-skip-unreachable", "false") != "true",
+            needs_one_subnet=direct and conf.get("direct-routing-skip-unreachable", "false") != "true",
             replaces_proxy=replaces,
             warnings=()
             if kernel
-            else ("Cilium's version is not in its image's tag: the kernel that it needs is not known",),
+            else ("Cilium's image tag has no version, so the host's kernel version is not checked",),
             needs_join_step=True,
         )
 
@@ -80,7 +81,7 @@ class Cilium(Plain):
                 each.get("ip", "") for each in cilium_nodes.get(host.name, {}).get("spec", {}).get("addresses") or ()
             ]
             if not why and host.address not in addresses:
-                why = f"its CiliumNode has {', '.join(addresses) or 'no address'}, {host.address} is wanted"
+                why = f"its CiliumNode has {', '.join(addresses) or 'no address'} instead of {host.address}"
             if why:
                 lacking[host.name] = Lacking(f"cilium: {why}")
         return lacking

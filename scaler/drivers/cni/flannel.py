@@ -54,13 +54,13 @@ class Flannel(Plain):
             found_text = ",".join(conf.networks)
             refusals = (f"flannel's network is {found_text}, the inventory's pod_cidr is {settings.pod_cidr}",)
         return Network(
-            way=f"flannel, {conf.backend}" + (", directly within a subnet" if conf.direct_routing else ""),
+            description=f"flannel, {conf.backend}" + (", directly within a subnet" if conf.direct_routing else ""),
             needs=_needs(conf),
             cidrs=conf.networks,
             # This is the MTU of the link: flannel subtracts the tunnel's headers itself.
             mtu=conf.mtu,
             tunnels=_tunnels(conf),
-            one_link=conf.backend == "host-gw",
+            needs_one_subnet=conf.backend == "host-gw",
             refusals=refusals,
             needs_join_step=True,
         )
@@ -79,7 +79,7 @@ class Flannel(Plain):
                 backend != conf.backend or daemonset.has_wrong_address(clients.kube, host, address, _published)
             ):
                 why = f"its Node has {backend or 'no backend'} at {address or 'no address'}"
-                why += f", {conf.backend} at {host.address} is wanted"
+                why += f" instead of {conf.backend} at {host.address}"
             if why:
                 lacking[host.name] = Lacking(f"flannel: {why}")
         return lacking
@@ -111,7 +111,7 @@ def net_conf(clients: CniClients, found: daemonset.DaemonSet) -> NetConf:
     except (ValueError, KeyError, AttributeError) as e:
         raise PreflightError(
             f"ConfigMap {found.namespace}/{names[0]}: net-conf.json cannot be read: {e}",
-            hint="check it; nothing was changed",
+            hint="correct the ConfigMap; nothing was changed",
         ) from e
 
 

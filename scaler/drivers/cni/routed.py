@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 BGP_PORT = 179
 # BIRD's number in /etc/iproute2/rt_protos; a host may not have that file.
 _PROTOCOL = "12"
-_WAYS = {
-    "static": "routed: static routes, kept out of the API's Nodes",
+_DESCRIPTIONS = {
+    "static": "routed: static routes to each node's pod CIDR",
     "bgp-mesh": "routed: BGP by BIRD, full mesh, AS {}",
     "bgp-reflector": "routed: BGP by BIRD, route reflectors, AS {}",
 }
@@ -45,21 +45,21 @@ class Routed(Plain):
     def read(self, clients: CniClients) -> Network:
         """Return the network that the inventory describes, with its route reflectors."""
         settings = clients.cluster.settings
-        way = _WAYS[settings.cni_routing].format(settings.cni_as_number)
+        description = _DESCRIPTIONS[settings.cni_routing].format(settings.cni_as_number)
         if settings.cni_routing == "static":
-            return Network(way=way, cidrs=settings.pod_networks)
+            return Network(description=description, cidrs=settings.pod_networks)
         mesh = settings.cni_routing == "bgp-mesh"
         names = tuple(node.name for node in node_metadata(clients.kube, "" if mesh else REFLECTOR_LABEL))
         what = f"cni_routing {settings.cni_routing}"
         return Network(
-            way=way,
+            description=description,
             needs=Needs(
                 programs={"bird": what, "birdc": what},
-                ports={BGP_PORT: "BIRD's sessions"},
-                rivals={"bird.service": "a second BIRD deletes the routes of the first at each of its scans"},
+                ports={BGP_PORT: "BGP of BIRD"},
+                conflicting_units={"bird.service": "it would delete the routes of the BIRD that scaler starts"},
             ),
             cidrs=settings.pod_networks,
-            one_link=True,
+            needs_one_subnet=True,
             reflectors=None if mesh else names,
             warnings=reflectors.mesh_warning(len(names)) if mesh else (),
             needs_join_step=True,
@@ -74,11 +74,12 @@ class Routed(Plain):
         if network.reflectors is None:
             if wanted:
                 yield NetworkViolation(
-                    "cni_reflector is true, and cni_routing is not bgp-reflector", "set cni_routing, or drop it"
+                    "cni_reflector is true, and cni_routing is not bgp-reflector",
+                    "set cni_routing: bgp-reflector, or remove cni_reflector",
                 )
         elif not network.reflectors and not wanted and nodes:
             yield NetworkViolation(
-                f"no node is a reflector (label {REFLECTOR_LABEL}): it would get no route",
+                f"no node is a route reflector (label {REFLECTOR_LABEL}): the new node would get no routes",
                 f"label two nodes: scaler kubectl -- label node NODE {REFLECTOR_LABEL}=true; "
                 "or set cni_reflector: true on this host",
             )

@@ -50,7 +50,7 @@ class ClusterTool:
     name_variable = ""
     address_variables: tuple[str, ...] = ()
     # Where its inventory usually is, and what does harm while that is out of date.
-    usual_path = ""
+    usual_location = ""
     commands = ""
     # How to add and remove masters, if scaler cannot.
     control_plane = ""

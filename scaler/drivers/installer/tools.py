@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
 from pathlib import Path
 from types import MappingProxyType
 from typing import TYPE_CHECKING
@@ -39,7 +40,7 @@ class Kubeasz(ClusterTool):
     )
     own_groups = frozenset({"kube_master", "ex_lb", "ex-lb"})
     name_variable = "k8s_nodename"
-    usual_path = "/etc/kubeasz/clusters/CLUSTER/hosts"
+    usual_location = "the cluster's file 'hosts' below /etc/kubeasz/clusters"
     commands = "ezctl or kubeasz's playbooks"
 
     def entry(self, change: HostChange) -> tuple[str, Variables]:
@@ -62,7 +63,7 @@ class Kubeasz(ClusterTool):
     def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
         """Yield how to repair its kubeconfig, and that it turns certificate renewal off."""
         if left := changed_hosts(changes, "masters", joins=False):
-            yield from _kubeconfig_notes(left, path or Path(self.usual_path))
+            yield from _kubeconfig_notes(left, path)
         if joined := [each.host for each in changes if each.joins and each.new_kubelet]:
             yield (
                 f"kubeasz's node restart step removes rotateCertificates on {host_names(joined)}, and the kubelet's "
@@ -70,14 +71,18 @@ class Kubeasz(ClusterTool):
             )
 
 
-def _kubeconfig_notes(masters: Sequence[Host], inventory: Path) -> Iterator[str]:
+def _kubeconfig_notes(masters: Sequence[Host], inventory: Path | None) -> Iterator[str]:
     """Yield how to generate kubeasz's kubeconfig again, unless its server is none of the leaving ``masters``."""
+    why = f"names the first master. If that was {' or '.join(host.address for host in masters)},"
+    if inventory is None:
+        yield (
+            f"kubeasz's kubectl.kubeconfig {why} generate it again; in the directory of the corrected inventory: "
+            "ansible-playbook -i hosts /etc/kubeasz/roles/deploy/deploy.yml -t create_kctl_cfg -e @config.yml"
+        )
+        return
     path = inventory.with_name("kubectl.kubeconfig")
-    try:
+    with suppress(InputError, ValueError):
         server = urlsplit(kubeconfig.read(path).server).hostname
-    except (InputError, ValueError):
-        why = f"names the first master. If that was {' or '.join(host.address for host in masters)},"
-    else:
         if not any(server in host.aliases for host in masters):
             return
         why = f"names {server}. After the removal,"
@@ -104,7 +109,7 @@ class Kubespray(ClusterTool):
     own_groups = frozenset({"kube_control_plane", *cluster_groups})
     name_variable = "kube_override_hostname"
     address_variables = ("ip", "ip6")
-    usual_path = "inventory/CLUSTER/inventory.ini or hosts.yaml"
+    usual_location = "the cluster's inventory.ini or hosts.yaml"
     commands = "cluster.yml, scale.yml, upgrade-cluster.yml or another playbook of kubespray"
     control_plane = "kubespray set up the control plane with kubeadm: use its cluster.yml and remove-node.yml"
 

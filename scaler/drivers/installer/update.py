@@ -60,4 +60,4 @@ def usual_lines(installer: ClusterTool, changes: Iterable[HostChange]) -> Iterat
 
 def manual_edit_message(installer: ClusterTool, path: Path | None) -> str:
     """Return the sentence before lines that the operator has to change."""
-    return f"Do not run {installer.commands} until you have made these changes in {path or installer.usual_path}:"
+    return f"Do not run {installer.commands} until you have made these changes in {path or installer.usual_location}:"

@@ -101,13 +101,11 @@ def driver_for(name: str) -> LoadBalancer:
     return drivers[name]
 
 
-def must_put(driver: LoadBalancer, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host]) -> None:
+def must_put(
+    driver: LoadBalancer | ByConfiguration, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host]
+) -> None:
     """Set exactly ``masters`` as backends of one load balancer; raises StepError with the reason if that fails."""
-    _raise(driver.put(clients, [balancer], masters))
-
-
-def _raise(failures: dict[str, str]) -> None:
-    for name, failure in failures.items():
+    for name, failure in driver.put(clients, [balancer], masters).items():
         raise StepError(f"{name}: {failure}")
 
 
@@ -116,19 +114,16 @@ class ByConfiguration:
 
     def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Apply a configuration without ``master``."""
-        self._must_put(clients, balancer, [other for other in masters if other.name != master.name])
+        must_put(self, clients, balancer, [other for other in masters if other.name != master.name])
 
     def enable(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Apply the configuration with all ``masters`` again."""
         del master
-        self._must_put(clients, balancer, masters)
+        must_put(self, clients, balancer, masters)
 
     def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Set exactly ``masters`` as backends of each load balancer."""
         raise NotImplementedError
-
-    def _must_put(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host]) -> None:
-        _raise(self.put(clients, [balancer], masters))
 
 
 def host_of(balancer: Balancer) -> Host:

@@ -111,7 +111,7 @@ def _must_find(clients: BalancerClients, host: Host) -> list[tuple[RunningBalanc
     if not found:
         raise StepError(
             f"{host.name}: no running HAProxy or nginx has a line 'server … ADDRESS:{API_SERVER_PORT}' for a master",
-            hint="start it with a valid configuration; if that names only former masters, write a present one there",
+            hint="start it with a valid configuration; if it lists only former masters, add a current master",
         )
     return found
 

@@ -77,7 +77,7 @@ class Remedies:
             lines.append(f"on {name}, while the others are healthy: {restart}")
         for name, variables in self._variables.items():
             whose = f"the variables of the host {name}" if name else "the cluster's variables"
-            lines.append(f"in {whose}, beside the entries that they have:")
+            lines.append(f"in {whose}, in addition to the existing entries:")
             lines += yaml.safe_dump(variables, width=math.inf).splitlines()
         return lines
 
@@ -128,13 +128,15 @@ class Remedies:
         self._steps.append(f"(umask 077 && {before} && {self._ssh(kept.host, 'cat', path)} > {new} && mv {new} {file})")
 
     def _ssh(self, host: Host, *command: str) -> str:
-        way = host.connection
+        connection = host.connection
         words = ["ssh", "-o", f"UserKnownHostsFile={self.cluster.settings.known_hosts.absolute()}"]
-        words += ["-i", str(way.key)] if way.key else []
-        words += ["-J", f"{way.jump_user}@{way.jump}"] if way.jump else []
-        words += ["-p", str(way.port)] if way.port != type(way).model_fields["port"].default else []
-        remote = shlex.join([*(["sudo"] if way.needs_sudo else []), *command])
-        return shlex.join([*words, f"{way.user}@{way.address}", remote])
+        words += ["-i", str(connection.key)] if connection.key else []
+        words += ["-J", f"{connection.jump_user}@{connection.jump}"] if connection.jump else []
+        words += (
+            ["-p", str(connection.port)] if connection.port != type(connection).model_fields["port"].default else []
+        )
+        remote = shlex.join([*(["sudo"] if connection.needs_sudo else []), *command])
+        return shlex.join([*words, f"{connection.user}@{connection.address}", remote])
 
 
 def _moved(value: JsonValue, old: Host, new: Host) -> JsonValue:

@@ -391,7 +391,8 @@ def test_masters_join_and_leave_two_groups_and_the_kubeconfig_is_named(
     assert lines(data("add-master", "m2", "m3", "--yes")) == master("add", 2) + master("add", 3)
     found = data("remove-master", "m1", "--allow-even", "--yes")
     assert lines(found) == master("delete", 1)
-    assert "roles/deploy/deploy.yml -t create_kctl_cfg" in found["later"]["kubeasz"]
+    assert "-i hosts /etc/kubeasz/roles/deploy/deploy.yml -t create_kctl_cfg" in found["later"]["kubeasz"]
+    assert "CLUSTER" not in found["later"]["kubeasz"]
 
 
 def test_a_replacement_edits_both_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: Path) -> None:

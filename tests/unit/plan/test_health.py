@@ -139,7 +139,7 @@ def test_a_request_that_scaler_would_refuse_is_not_advised_for_approval(
         ("w4", {"address": "10.0.0.44"}, "scaler add-node 10.0.0.44 --name w4"),
         ("w5", {"address": "10.0.0.45"}, "scaler add-node w5"),
         ("w6", {}, "scaler kubectl -- delete node w6"),
-        ("m4", {"address": "10.0.0.4", "labels": {"kubernetes.io/role": "master"}}, "under 'masters' there"),
+        ("m4", {"address": "10.0.0.4", "labels": {"kubernetes.io/role": "master"}}, "under 'masters' in the inventory"),
     ],
 )
 def test_the_advice_for_a_node_outside_of_the_inventory_is_not_refused(

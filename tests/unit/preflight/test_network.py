@@ -30,7 +30,7 @@ def findings(
         state(*(nodes or OLD)),
         (),
         "digest",
-        network=network or Network(way="a network"),
+        network=network or Network(description="a network"),
         existing=existing or ExistingProxy(mode="iptables", host="m1"),
     )
     found = [each for each in examine(subject) if each.check in {"network", "proxy"}]
@@ -75,7 +75,7 @@ def test_a_program_and_a_port_that_the_network_wants() -> None:
 
 
 def test_a_unit_that_would_be_in_the_way() -> None:
-    network = Network(needs=Needs(rivals={"bird.service": "it deletes routes"}))
+    network = Network(needs=Needs(conflicting_units={"bird.service": "it deletes routes"}))
     assert findings(network=network) == []
     assert findings(network=network, active=("bird.service",)) == [
         ("network", "error", naming("bird.service", "it deletes routes"))
@@ -92,13 +92,15 @@ def test_the_overhead_of_a_tunnel_counts_where_the_host_will_tunnel() -> None:
 
 def test_nodes_on_another_link_are_refused_where_all_must_be_on_one() -> None:
     far = node("w2", "198.51.100.7")
-    network = Network(way="flannel, host-gw", one_link=True)
-    assert findings(*OLD, far, network=network) == [("network", "error", naming("w2", "192.0.2.31/24", network.way))]
+    network = Network(description="flannel, host-gw", needs_one_subnet=True)
+    assert findings(*OLD, far, network=network) == [
+        ("network", "error", naming("w2", "192.0.2.31/24", network.description))
+    ]
     assert findings(*OLD, network=network) == []
 
 
 def test_the_nodes_that_it_will_tunnel_to_are_named() -> None:
-    network = Network(way="calico", tunnels="across subnets", subnets={"w2": "198.51.100.7/24"})
+    network = Network(description="calico", tunnels="across subnets", subnets={"w2": "198.51.100.7/24"})
     assert findings(network=network) == [("network", "warning", naming("w2", "192.0.2.31/24", 2))]
 
 
@@ -183,12 +185,12 @@ def test_a_host_without_the_program_of_its_mode_is_refused() -> None:
 
 def test_none_asks_for_something_that_stands_in() -> None:
     existing = ExistingProxy(mode="none", host="m1")
-    assert findings(existing=existing, network=Network(way="cilium", replaces_proxy=True), programs=()) == []
-    assert findings(existing=existing) == [("proxy", "warning", naming("no kube-proxy", "a network"))]
+    assert findings(existing=existing, network=Network(description="cilium", replaces_proxy=True), programs=()) == []
+    assert findings(existing=existing) == [("proxy", "warning", naming("Services", "no kube-proxy", "a network"))]
     assert findings(existing=existing.model_copy(update={"in_pods": True})) == []
 
 
 def test_a_kube_proxy_beside_its_replacement_is_refused() -> None:
-    network = Network(way="cilium", replaces_proxy=True)
+    network = Network(description="cilium", replaces_proxy=True)
     found = findings(existing=ExistingProxy(), network=network, settings={"kube_proxy_mode": "iptables"})
     assert found == [("proxy", "error", naming("kube_proxy_mode", "iptables", "cilium"))]

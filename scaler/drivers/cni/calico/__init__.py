@@ -46,12 +46,14 @@ class CalicoDriver(Plain):
         """Return how Calico is set up, by calico-node, IPPools, BGPConfiguration, FelixConfiguration and BGPPeers."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         backend = found.environment.get("CALICO_NETWORKING_BACKEND") or "bird"
+        uses_node_cidrs = backend == "none" or _uses_pod_cidr(found.environment)
         store = _store(clients, found.environment)
         if store is None:
-            way = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
-            warning = "Calico's etcd is not this cluster's: its pools and its BGP were not read"
+            description = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
+            warning = "Calico uses a separate etcd: its IPPools and BGP settings were not read"
             return Calico(
-                way=f"{way}, not read",
+                description=f"{description}, not read",
+                uses_node_cidrs=uses_node_cidrs,
                 datastore="etcd",
                 warnings=(warning,),
                 needs_join_step=True,
@@ -70,11 +72,13 @@ class CalicoDriver(Plain):
                 peers = tuple(each.model_copy(update={"node": names.get(each.node, each.node)}) for each in peers)
         except KubeError as e:
             raise PreflightError(
-                f"Calico's objects cannot be read: {e.message}", hint="is its datastore the API? nothing was changed"
+                f"Calico's objects cannot be read: {e.message}",
+                hint="check DATASTORE_TYPE of calico-node; nothing was changed",
             ) from e
         uses_bgp = backend == "bird"
         network = Calico(
             datastore=datastore,
+            uses_node_cidrs=uses_node_cidrs,
             mesh=bgp.mesh,
             bgp=uses_bgp,
             as_number=str(bgp.as_number),
@@ -91,15 +95,15 @@ class CalicoDriver(Plain):
             needs=_needs(both, felix, uses_bgp=uses_bgp),
             mtu=_mtu(clients, found.namespace, pools, felix),
             overhead=max(_OVERHEADS.get(_tunnel(pools), 0), WIREGUARD_HEADERS if felix.wireguard else 0),
-            refusals=() if pools or backend == "none" else ("Calico has no IPPool that is not disabled",),
+            refusals=() if pools or backend == "none" else ("Calico has no enabled IPPool",),
             warnings=cni_reflectors.mesh_warning(len(members)) if uses_bgp and bgp.mesh else (),
             needs_join_step=True,
             needs_leave_step=True,
         )
         reflectors = peering.reflectors(network) if uses_bgp and not bgp.mesh else None
-        description = _description(network, backend, both, felix, reflectors)
-        way = f"calico {found.version}, datastore {datastore}: {description}"
-        return network.model_copy(update={"reflectors": reflectors, "way": way})
+        routing = _description(network, backend, both, felix, reflectors)
+        description = f"calico {found.version}, datastore {datastore}: {routing}"
+        return network.model_copy(update={"reflectors": reflectors, "description": description})
 
     def examine(self, clients: CniClients, network: Network) -> Network:
         """Add the site's policies and full pools that would make the join of a node fail."""
@@ -137,7 +141,7 @@ class CalicoDriver(Plain):
         lacks = network.routed and not network.mesh and not wanted and not peering.has_peer(network, host)
         if lacks and not peering.usual_peers(network):
             yield NetworkViolation(
-                "the mesh is off, and no BGPPeer would give it a peer: it would get no route",
+                "the BGP mesh is off, and no BGPPeer selects this node: it would get no routes",
                 "let a BGPPeer's nodeSelector select it, for example nodeSelector: all()",
             )
         elif lacks and network.datastore == "etcd":
@@ -326,7 +330,7 @@ def _address_violations(network: Calico, family: Sequence[IpPool], host: Host) -
         pools = "; ".join(f"{pool.cidr}: {pool.selector}" for pool in family)
         yield NetworkViolation(
             f"no IPPool selects this node, so its pods would get no address ({pools})",
-            "give it such a label (labels of its pool in the inventory), or create an IPPool for it",
+            "give the node a matching label (labels of its pool in the inventory), or create an IPPool for it",
         )
     elif cidrs and set(cidrs) <= set(network.full):
         yield NetworkViolation(
@@ -356,7 +360,8 @@ def _reflector_violations(network: Calico) -> Iterator[NetworkViolation]:
         )
     elif network.datastore != "kubernetes":
         yield NetworkViolation(
-            "cni_reflector is true, and scaler does not write into Calico's etcd", "use calicoctl, and drop it"
+            "cni_reflector is true, and scaler does not write into Calico's etcd",
+            "remove cni_reflector, and set up the route reflector with calicoctl",
         )
     elif peering.reflector_labels(network) is None:
         yield NetworkViolation(
@@ -369,7 +374,7 @@ def _why_not_published(clients: CniClients, network: Calico, host: Host) -> str:
     addresses = {member.name: member.address.partition("/")[0] for member in network.members}
     address = addresses.get(host.name, "")
     if network.bgp and daemonset.has_wrong_address(clients.kube, host, address, lambda node: addresses.get(node.name)):
-        return f"calico-node took the address {address or 'none'}, {host.address} is wanted (IP_AUTODETECTION_METHOD)"
+        return f"calico-node took the address {address or 'none'} instead of {host.address} (IP_AUTODETECTION_METHOD)"
     tunnel = objects.TUNNELS.get(network.tunnel, "")
     labels = peering.labels_of(network, host)
     annotations = next((node.metadata.annotations for node in kube_nodes(clients.kube, [host.name])), {})

@@ -19,7 +19,7 @@ from scaler.engine.lock import locked
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import parallel
 from scaler.gateways.clock import SystemClock
-from scaler.gateways.ssh import LostError, SshResult
+from scaler.gateways.ssh import LoginError, LostError, SshResult
 from scaler.model.etcd import Alarm
 from scaler.model.inventory import Connection, Host
 from scaler.model.power import Power
@@ -196,8 +196,34 @@ def test_one_unreachable_master_is_named_and_the_others_are_shown(plane: FakeCon
     seen = collect(plane)
     assert [(m.name, m.healthy) for m in seen.etcd.members] == [("m1", True), ("m2", None), ("m3", True)]
     assert [(m.name, m.ready) for m in seen.masters] == [("m1", True), ("m2", False), ("m3", True)]
-    assert any(line.startswith("host m2: not known: m2: SSH") for line in messages(seen))
+    assert messages(seen)[0].startswith("host m2: SSH")
     assert not any("quorum" in line for line in messages(seen))
+
+
+def test_a_powered_off_master_is_one_problem_with_its_effects(plane: FakeControlPlane) -> None:
+    power_off(plane, "m2")
+    plane.fakes.kube.of("Node")["m2"]["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+    seen = collect(plane)
+    lines = text(view(seen, problems(seen))).splitlines()
+    assert [line for line in lines if line.startswith("✗")] == [naming("host m2", "SSH")]
+    related = [line for line in lines if line.startswith("  related:")]
+    assert related == [naming(each) for each in ("master m2", "lb1", "lb2", "node m2", "certificate")]
+    assert str(use_case.error(seen, problems(seen))).endswith(": 1 problem")
+    assert len(problems(seen)) == 6
+
+
+def test_a_refused_login_does_not_explain_a_stopped_api_server(plane: FakeControlPlane) -> None:
+    def refuse(host: Host, _argv: list[str], _stdin: str) -> None:
+        if host.name == "m2":
+            raise LoginError("m2: the key is refused")
+
+    plane.fakes.ssh.programs.insert(0, refuse)
+    plane._stop(plane.machines["m2"], APISERVER)
+    seen = collect(plane)
+    output = text(view(seen, problems(seen)))
+    assert "✗ host m2: the key is refused" in output
+    assert "✗ master m2" in output
+    assert "powered on" not in output
 
 
 def test_without_the_load_balancer_a_master_is_queried(plane: FakeControlPlane) -> None:
@@ -205,7 +231,9 @@ def test_without_the_load_balancer_a_master_is_queried(plane: FakeControlPlane) 
     seen = collect(plane)
     assert (seen.api, seen.answered_by, len(seen.nodes or ())) == (False, "m1", 5)
     assert any(line.startswith("the API does not answer through 10.0.0.100:6443") for line in messages(seen))
-    assert any(line.startswith("load balancer lb1: not known: lb1: HAProxy does not answer") for line in messages(seen))
+    assert any(
+        line.startswith("cannot check load balancer lb1: lb1: HAProxy does not answer") for line in messages(seen)
+    )
 
 
 def test_a_member_that_is_stopped_is_not_healthy(plane: FakeControlPlane) -> None:
@@ -242,15 +270,18 @@ def test_a_full_etcd_gets_complete_commands(plane: FakeControlPlane) -> None:
 
 def test_a_learner_is_a_difference(plane: FakeControlPlane) -> None:
     plane.etcd.add_learner("https://10.0.0.9:2380")
-    assert "sets differ: 1 learners in etcd" in messages(collect(plane))
+    assert "control-plane membership is inconsistent: 1 learners in etcd" in messages(collect(plane))
 
 
 def test_reports_inconsistent_membership(plane: FakeControlPlane) -> None:
     del plane.balancers["lb2"].servers["m3"]
     plane.machines["m1"].lists = plane.machines["m1"].lists[:2]
     lines = messages(collect(plane))
-    assert "sets differ: backends of lb2 lacks m3, which masters in the inventory has" in lines
-    assert "sets differ: etcd list of m1 lacks m3, which etcd's voters has" in lines
+    assert (
+        "control-plane membership is inconsistent: backends of lb2 lacks m3, which masters in the inventory has"
+        in lines
+    )
+    assert "control-plane membership is inconsistent: etcd list of m1 lacks m3, which etcd's voters has" in lines
 
 
 def test_reports_nodes_that_are_not_ready_cordoned_missing_or_unlisted(plane: FakeControlPlane) -> None:
@@ -294,8 +325,8 @@ def test_reports_a_vip_that_no_load_balancer_holds(plane: FakeControlPlane, vip_
     ("days", "expected"),
     [
         (365, []),
-        (20, [("certificate of m1: 10.0.0.1:6443 ends in 20 days", True)]),
-        (3, [("certificate of m1: 10.0.0.1:6443 ends in 3 days", False)]),
+        (20, [("certificate of m1: 10.0.0.1:6443 expires in 20 days", True)]),
+        (3, [("certificate of m1: 10.0.0.1:6443 expires in 3 days", False)]),
         (-2, [("certificate of m1: 10.0.0.1:6443 expired on 2026-02-27", False)]),
     ],
 )
@@ -364,7 +395,7 @@ def test_an_invalid_response_is_unknown(plane: FakeControlPlane) -> None:
         return None
 
     plane.fakes.ssh.programs.insert(0, nonsense)
-    assert messages(collect(plane)) == ["what runs on m2: not known: ValueError: not JSON"]
+    assert messages(collect(plane)) == ["cannot check what runs on m2: ValueError: not JSON"]
 
 
 @pytest.fixture
@@ -406,7 +437,7 @@ def test_whether_a_balancer_holds_the_vip_is_not_guessed(plane: FakeControlPlane
 
     plane.fakes.ssh.programs.insert(0, mute)
     (line,) = messages(collect(plane))
-    assert line.startswith("whether lb1 holds the VIP: not known")
+    assert line.startswith("cannot check whether lb1 holds the VIP: ")
 
 
 def test_a_lost_response_of_etcd_is_unknown_not_unhealthy(plane: FakeControlPlane) -> None:
@@ -419,7 +450,7 @@ def test_a_lost_response_of_etcd_is_unknown_not_unhealthy(plane: FakeControlPlan
     session.etcd_on = lambda host: Lost() if host.name == "m2" else etcd_on(host)  # type: ignore[method-assign,assignment,return-value]
     seen = use_case.collect(session)
     assert [m.healthy for m in seen.etcd.members] == [True, None, True]
-    assert messages(seen) == ["etcd member m2: not known: m2: lost while running env"]
+    assert messages(seen) == ["cannot check etcd member m2: m2: lost while running env"]
 
 
 def test_a_request_for_a_serving_certificate_that_waits_is_a_warning_with_its_command(plane: FakeControlPlane) -> None:

@@ -113,6 +113,13 @@ def test_an_unreachable_host_is_refused_with_the_next_step(live: FakeSession) ->
     assert "--dead" in refused.value.hint
 
 
+def test_an_unreachable_host_with_a_ready_node_may_just_have_been_powered_off(live: FakeSession) -> None:
+    live.ssh.machines["n1"].unreachable = True
+    with pytest.raises(PreflightError) as refused:
+        prepared(live, "n1")
+    assert refused.value.hint.startswith("the cluster still reports n1 as healthy")
+
+
 def test_another_machine_than_the_nodes_is_refused(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].files["/etc/machine-id"] = "another\n"
     with pytest.raises(PreflightError, match=r"machine-id another.* machine-n1"):

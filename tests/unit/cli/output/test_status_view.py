@@ -19,6 +19,7 @@ from scaler.model.status import (
     RunSnapshot,
     Status,
     Unknown,
+    WorkloadSnapshot,
 )
 from scaler.plan.health import problems
 
@@ -71,9 +72,38 @@ def test_three_masters_and_four_workers_fit_one_screen() -> None:
     assert "healthy" in map(str.strip, output.splitlines())
     assert "leader m2" in output
     lines = [line.split() for line in output.splitlines()]
-    assert ["node", "state", "roles", "kubelet", "runtime", "pods", "age"] in lines
+    assert ["node", "state", "roles", "kubelet", "runtime", "pod", "CIDR", "age"] in lines
     assert ["n4", "Ready", "-", "1.20.2", "containerd://1.6.20", "10.244.1.0/24", "3d"] in lines
     assert max(map(len, output.splitlines())) <= 120
+
+
+def test_pod_cidrs_that_the_cni_does_not_use_are_not_shown() -> None:
+    lines = [line.split() for line in shown(status(uses_node_cidrs=False)).splitlines()]
+    assert ["n4", "Ready", "-", "1.20.2", "containerd://1.6.20", "3d"] in lines
+
+
+def test_a_powered_off_worker_comes_first_and_explains_one_pod_of_each_daemonset() -> None:
+    workloads = (
+        WorkloadSnapshot(kind="DaemonSet", name="calico-node", ready=1, wanted=2),
+        WorkloadSnapshot(kind="DaemonSet", name="broken", ready=0, wanted=2),
+        WorkloadSnapshot(kind="Deployment", name="metrics", ready=0, wanted=1),
+    )
+    unread = Unknown(what="host n2", why="no answer within 30 s", next="check sshd", host="n2", down_host="n2")
+    nodes = (node("n1"), node("n2", ready=False, why="no heartbeat"))
+    output = shown(status(nodes=nodes, workloads=workloads, unknown=(unread,)))
+    assert [line.rstrip() for line in output[output.index("✗") :].splitlines()][:5] == [
+        "✗ host n2: no answer within 30 s",
+        "  related: node n2 is not Ready: no heartbeat",
+        "  related: DaemonSet calico-node: 1 of 2 pods are ready",
+        "  next: check that n2 is powered on; check sshd",
+        "✗ DaemonSet broken: 0 of 2 pods are ready",
+    ]
+    assert "✗ Deployment metrics" in output
+
+
+def test_an_unfinished_run_comes_before_the_differences_that_it_left() -> None:
+    found = problems(status(differences=("a learner",), runs=(RunSnapshot(run="r1"),)))
+    assert [each.message.split()[0] for each in found] == ["run", "control-plane"]
 
 
 def test_each_node_has_one_line_on_a_narrow_terminal() -> None:
@@ -81,7 +111,7 @@ def test_each_node_has_one_line_on_a_narrow_terminal() -> None:
     terminal = Console(file=io.StringIO(), width=80, force_terminal=True, color_system=None)
     terminal.print(view(seen, problems(seen)))
     lines = [line.split() for line in cast("io.StringIO", terminal.file).getvalue().splitlines()]
-    assert lines[lines.index(["node", "state", "roles", "kubelet", "pods", "age"]) + 1 :][:2] == [
+    assert lines[lines.index(["node", "state", "roles", "kubelet", "pod", "CIDR", "age"]) + 1 :][:2] == [
         ["m1", "Ready", "control-plane", "1.20.2", "10.244.1.0/24", "3d"],
         ["worker-frankfurt-1", "Ready", "-", "1.20.2", "10.244.1.0/24", "3d"],
     ]
@@ -118,7 +148,7 @@ def test_what_is_unknown_is_shown_and_never_healthy() -> None:
     unknown = (Unknown(what="host lb1", why=away.why, next="check address, port and sshd"),)
     output = shown(status(nodes=None, balancers=(away,), certificates=(), unknown=unknown))
     assert "healthy" not in map(str.strip, output.splitlines())
-    assert "not known: lb1: SSH does not answer" in output
+    assert "unknown: lb1: SSH does not answer" in output
     assert "next: check address, port and sshd" in output
 
 

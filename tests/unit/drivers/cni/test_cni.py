@@ -67,7 +67,7 @@ def flannels(backend: JsonObject, network: str = "10.244.0.0/16", namespace: str
 
 
 @pytest.mark.parametrize(
-    ("backend", "way", "module", "one_link"),
+    ("backend", "way", "module", "needs_one_subnet"),
     [
         ({"Type": "vxlan"}, "flannel, vxlan", "vxlan", False),
         ({"Type": "vxlan", "DirectRouting": True}, "flannel, vxlan, directly within a subnet", "vxlan", False),
@@ -75,10 +75,10 @@ def flannels(backend: JsonObject, network: str = "10.244.0.0/16", namespace: str
         ({"Type": "wireguard"}, "flannel, wireguard", "wireguard", False),
     ],
 )
-def test_flannels_backend_is_read(backend: JsonObject, way: str, module: str, *, one_link: bool) -> None:
+def test_flannels_backend_is_read(backend: JsonObject, way: str, module: str, *, needs_one_subnet: bool) -> None:
     for namespace in ("kube-flannel", "kube-system"):
         network = flannel.DRIVER.read(clients(flannels(backend, namespace=namespace)))
-        assert (network.way, network.one_link) == (way, one_link)
+        assert (network.description, network.needs_one_subnet) == (way, needs_one_subnet)
         assert set(network.needs.modules) == {"br_netfilter", module} - {""}
 
 
@@ -191,7 +191,7 @@ def test_ciliums_mode_and_its_kernel_are_read(
     tag: str, conf: dict[str, str], way: str, kernel: str, *, replaces: bool
 ) -> None:
     network = cilium.DRIVER.read(clients(ciliums(tag, **conf)))
-    assert network.way.startswith(f"cilium {tag[1:]}, {way}")
+    assert network.description.startswith(f"cilium {tag[1:]}, {way}")
     assert (network.needs.kernel, network.replaces_proxy) == (kernel, replaces)
 
 
@@ -203,7 +203,7 @@ def test_ciliums_pools_of_both_families_are_read() -> None:
 def test_a_cilium_without_a_version_is_warned_of() -> None:
     network = cilium.DRIVER.read(clients(ciliums("latest")))
     assert network.needs.kernel == ""
-    assert network.way.startswith("cilium latest")
+    assert network.description.startswith("cilium latest")
     assert network.warnings[0] == naming("kernel")
     assert cilium.DRIVER.read(clients(ciliums("v1.16.1"))).warnings == ()
 
@@ -225,14 +225,18 @@ REFLECTOR = Host(name="n1", connection=Connection(address="192.0.2.31"), variabl
 
 def test_static_routes_need_no_api_and_no_step() -> None:
     network = routed.DRIVER.read(clients(ObjectsApi([])))
-    assert (network.way, network.needs_join_step) == (naming("routed", "static routes"), False)
+    assert (network.description, network.needs_join_step) == (naming("routed", "static routes", "pod CIDR"), False)
     assert routed.DRIVER.lacking(clients(ObjectsApi([])), [N1]) == {}
 
 
 def test_bird_must_be_installed_and_its_port_free() -> None:
     network = routed.DRIVER.read(clients(ObjectsApi([]), settings=MESH))
-    assert network.way == naming("routed", "BIRD", "full mesh", "AS 64512")
-    assert (set(network.needs.programs), set(network.needs.ports), network.one_link) == ({"bird", "birdc"}, {179}, True)
+    assert network.description == naming("routed", "BIRD", "full mesh", "AS 64512")
+    assert (set(network.needs.programs), set(network.needs.ports), network.needs_one_subnet) == (
+        {"bird", "birdc"},
+        {179},
+        True,
+    )
 
 
 def test_a_node_has_joined_when_bird_has_a_route_to_every_ready_nodes_pods() -> None:
@@ -267,7 +271,7 @@ def violations(host: Host, *nodes: JsonObject, settings: Any = REFLECTED) -> lis
 
 
 def test_without_a_reflector_only_a_reflector_may_join() -> None:
-    assert "no node is a reflector" in violations(N1, node("m1", 11))[0]
+    assert "no node is a route reflector" in violations(N1, node("m1", 11))[0]
     assert violations(REFLECTOR, node("m1", 11)) == []
     assert violations(N1, node("m1", 11, labels={REFLECTOR_LABEL: "true"})) == []
 
@@ -294,3 +298,8 @@ def test_an_unknown_driver_is_refused_with_the_known_ones() -> None:
     with pytest.raises(InputError, match="'weave'") as raised:
         cni.driver_for("weave")
     assert raised.value.hint == naming("calico", "flannel", "routed")
+
+
+@pytest.mark.parametrize(("ipam", "expected"), [("cluster-pool", False), ("kubernetes", True)])
+def test_cilium_uses_the_pod_cidrs_of_nodes_only_with_kubernetes_ipam(ipam: str, *, expected: bool) -> None:
+    assert cilium.DRIVER.read(clients(ciliums("v1.20.5", ipam=ipam))).uses_node_cidrs is expected

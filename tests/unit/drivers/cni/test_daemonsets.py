@@ -59,4 +59,4 @@ def test_of_one_daemonset_for_each_architecture_the_pod_of_any_counts() -> None:
 def test_flannels_settings_are_read_from_the_config_map_that_it_mounts() -> None:
     settings = {"net-conf.json": '{"Network": "10.244.0.0/16", "Backend": {"Type": "host-gw"}}'}
     api = ObjectsApi([daemonset("overlay", "flannel:v0"), config("settings", "network", settings)])
-    assert flannel.DRIVER.read(clients(api)).one_link
+    assert flannel.DRIVER.read(clients(api)).needs_one_subnet

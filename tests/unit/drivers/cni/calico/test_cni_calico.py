@@ -54,13 +54,13 @@ def read(*objects: JsonObject, **more: Any) -> Any:
     ],
 )
 def test_each_mode_is_described_from_its_objects(objects: list[JsonObject], way: str) -> None:
-    found = read(manifests.daemonset(), manifests.config(), *objects).way
+    found = read(manifests.daemonset(), manifests.config(), *objects).description
     assert found == f"calico 3.26.4, datastore kubernetes: {way}"
 
 
 def test_the_backend_of_the_operators_calico_is_read_from_its_daemonset() -> None:
     daemonset = manifests.daemonset(namespace="calico-system", CALICO_NETWORKING_BACKEND="vxlan")
-    assert read(daemonset, manifests.pool(vxlan="Always")).way.endswith("kubernetes: VXLAN, pool 10.244.0.0/16")
+    assert read(daemonset, manifests.pool(vxlan="Always")).description.endswith("kubernetes: VXLAN, pool 10.244.0.0/16")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_a_calico_without_its_crds_is_refused() -> None:
 
 def test_a_cluster_whose_pools_are_all_disabled_takes_no_node() -> None:
     network = read(manifests.daemonset(), manifests.config(), manifests.pool(disabled=True))
-    assert network.refusals == (naming("IPPool", "disabled"),)
+    assert network.refusals == (naming("no enabled IPPool"),)
 
 
 def etcd() -> FakeEtcd:
@@ -123,7 +123,7 @@ def etcd() -> FakeEtcd:
 def test_a_datastore_in_the_clusters_own_etcd_is_read_from_there() -> None:
     daemonset = manifests.daemonset(ETCD_ENDPOINTS=ETCD)
     network = read(daemonset, manifests.config(), etcd=etcd())
-    assert network.way.endswith(
+    assert network.description.endswith(
         "datastore etcd: BGP by reflectors m1, AS 64512, IP-in-IP across subnets, pool 10.244.0.0/16"
     )
     assert network.subnets == {"m1": "192.0.2.11/24", "n1": "192.0.2.31/24"}
@@ -131,8 +131,8 @@ def test_a_datastore_in_the_clusters_own_etcd_is_read_from_there() -> None:
 
 def test_a_datastore_in_another_etcd_is_not_guessed() -> None:
     network = read(manifests.daemonset(ETCD_ENDPOINTS="https://192.0.2.99:2379"), manifests.config())
-    assert network.way.endswith("not read")
-    assert "not this cluster's" in network.warnings[0]
+    assert network.description.endswith("not read")
+    assert "a separate etcd" in network.warnings[0]
 
 
 def test_a_node_in_calicos_etcd_is_reported_and_not_deleted() -> None:
@@ -274,3 +274,9 @@ def test_the_router_of_one_node_is_not_a_peer_of_others() -> None:
         labelled,
     )
     assert peering.has_peer(network, N1, own=False)
+
+
+def test_calico_uses_the_pod_cidrs_of_nodes_only_with_host_local_ipam() -> None:
+    objects = (manifests.config(), manifests.pool())
+    assert not read(manifests.daemonset(), *objects).uses_node_cidrs
+    assert read(manifests.daemonset(USE_POD_CIDR="true"), *objects).uses_node_cidrs
