@@ -114,7 +114,7 @@ def test_an_unreachable_host_is_refused_with_the_next_step(live: FakeSession) ->
 
 
 def test_an_unreachable_host_with_a_ready_node_may_just_have_been_powered_off(live: FakeSession) -> None:
-    live.ssh.machines["n1"].unreachable = True
+    live.fakes.ssh.machines["n1"].unreachable = True
     with pytest.raises(PreflightError) as refused:
         prepared(live, "n1")
     assert refused.value.hint.startswith("the cluster still reports n1 as healthy")
