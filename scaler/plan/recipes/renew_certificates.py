@@ -1,4 +1,4 @@
-"""Renew certificates: this machine, what has expired on the control plane, the rest of it host by host, workers."""
+"""Renew certificates, in this order: this machine, expired control-plane hosts, the other control plane, workers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from scaler.model.certificates import Renewal
     from scaler.model.inventory import Cluster, Host
 
-CHANGE = "certs renew"
 BATCH = 25
 
 
@@ -53,7 +52,7 @@ def plan(
         *together([host.name for host in planned], "previous_certs_deleted"),
     )
     return Plan(
-        change=CHANGE,
+        change="certs renew",
         cluster=cluster.name,
         hosts=planned,
         steps=steps,
