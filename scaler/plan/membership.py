@@ -108,7 +108,7 @@ def table(
     # The order matters: the later rows of masters are compared with this row.
     rows += [listed] if serving is None else [MembershipRow(title="masters", hosts=_unique(serving))]
     rows += backends
-    rows += [] if nodes is None else [MembershipRow(title="nodes with the role", hosts=_unique(nodes))]
+    rows += [] if nodes is None else [MembershipRow(title="control-plane Nodes", hosts=_unique(nodes))]
     rows += [] if serving is None else [listed]
     return MembershipTable(rows=tuple(rows), learners=sum(m.learner for m in members))
 

@@ -75,7 +75,9 @@ class LoadBalancer(Protocol):
     ) -> dict[str, str]:
         """Let each load balancer validate the configuration with ``masters``, and change nothing."""
 
-    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def set_backends(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Set exactly ``masters`` as backends: the configuration is validated first, and reloaded without a restart."""
 
     def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
@@ -101,11 +103,11 @@ def driver_for(name: str) -> LoadBalancer:
     return drivers[name]
 
 
-def must_put(
+def must_set_backends(
     driver: LoadBalancer | ByConfiguration, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host]
 ) -> None:
     """Set exactly ``masters`` as backends of one load balancer; raises StepError with the reason if that fails."""
-    for name, failure in driver.put(clients, [balancer], masters).items():
+    for name, failure in driver.set_backends(clients, [balancer], masters).items():
         raise StepError(f"{name}: {failure}")
 
 
@@ -114,14 +116,16 @@ class ByConfiguration:
 
     def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Apply a configuration without ``master``."""
-        must_put(self, clients, balancer, [other for other in masters if other.name != master.name])
+        must_set_backends(self, clients, balancer, [other for other in masters if other.name != master.name])
 
     def enable(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Apply the configuration with all ``masters`` again."""
         del master
-        must_put(self, clients, balancer, masters)
+        must_set_backends(self, clients, balancer, masters)
 
-    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def set_backends(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Set exactly ``masters`` as backends of each load balancer."""
         raise NotImplementedError
 

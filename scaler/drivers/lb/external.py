@@ -56,7 +56,9 @@ class External(ByConfiguration):
         """Let the program check whether it could set the masters as backends."""
         return _set(clients, balancers, masters, check=True)
 
-    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def set_backends(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Let the program set the masters as backends."""
         return _set(clients, balancers, masters, check=False)
 

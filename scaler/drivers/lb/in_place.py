@@ -71,7 +71,9 @@ class InPlace:
             on_each(map(host_of, balancers), lambda host: _write(clients, host, masters, only_validate=True))
         )
 
-    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def set_backends(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Add and delete lines, validate, and reload."""
         return _failures(on_each(map(host_of, balancers), lambda host: _write(clients, host, masters)))
 

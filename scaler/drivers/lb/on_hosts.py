@@ -46,7 +46,9 @@ class OnHosts(ByConfiguration):
         """Run the playbook in check mode, in which the program validates the file that would be placed."""
         return self._play(clients, balancers, masters, check=True)
 
-    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def set_backends(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Run the playbook: the file is validated, replaced, and the unit reloaded."""
         return self._play(clients, balancers, masters, check=False)
 
@@ -104,9 +106,11 @@ class WithSocket(OnHosts):
     socket = ""
     unit = ""
 
-    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def set_backends(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Place the configuration, and end the drain of each master in the running process, reloaded or not."""
-        failures = super().put(clients, balancers, masters)
+        failures = super().set_backends(clients, balancers, masters)
         updated = [host_of(balancer) for balancer in balancers if balancer.name not in failures]
         for host, result in on_each(updated, lambda host: self._end_drains(clients, host, masters)).items():
             if isinstance(result, ScalerError):

@@ -73,7 +73,13 @@ def warnings(
         advice = f"; to update the worker model: {update}" if update and any(map(OPTIONAL.match, paths)) else ""
         yield (
             f"scaler does not copy these files of {reference.name}, which are missing or differ on {', '.join(names)}: "
-            f"{', '.join(paths[:_MAX_LISTED_PATHS])}{more}{advice}"
+            f"{', '.join(paths[:_MAX_LISTED_PATHS])}{more}; copy a file yourself only if your own tools need it"
+            + (
+                ". Do not copy a CA's private key: it can issue any certificate"
+                if any(re.search(r"\bca[-.]key", path) for path in paths)
+                else ""
+            )
+            + advice
         )
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers.lb import must_put
+from scaler.drivers.lb import must_set_backends
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.parallel import run_each
@@ -107,7 +107,7 @@ def set_backends(
             context.say(f"{balancer.name}: setting the backends to {', '.join(m.name for m in masters)}")
             updated.append(balancer)
             with unless_down(context, balancer, reloads=True):
-                must_put(driver, clients(context), balancer, masters)
+                must_set_backends(driver, clients(context), balancer, masters)
                 must_serve(context, balancer, masters)
             must_answer(context)
     except ScalerError as e:
@@ -119,7 +119,7 @@ def _restore(context: StepContext, updated: Sequence[Balancer], former: Sequence
     left = []
     for balancer in reversed(updated) if former else ():
         try:
-            must_put(driver_of(context), clients(context), balancer, former)
+            must_set_backends(driver_of(context), clients(context), balancer, former)
         except ScalerError as e:
             left.append(f"{balancer.name} keeps the new configuration: {e.message}")
     return "".join(f"\n{line}" for line in left)
@@ -136,7 +136,7 @@ def _set_in_batches(
     reached: list[Balancer] = []
     for batch in batches:
         context.say(f"{', '.join(b.name for b in batch)}: setting the backends to {', '.join(m.name for m in masters)}")
-        failures = driver.put(clients(context), batch, masters)
+        failures = driver.set_backends(clients(context), batch, masters)
         away = {name: UnreachableError(why) for name, why in failures.items() if is_lost(why)}
         leave_out(context, away)
         reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
@@ -144,7 +144,7 @@ def _set_in_batches(
         errors = [f"{name}: {why}" for name, why in failures.items() if name not in away]
         reached += [balancer for balancer in batch if balancer.name not in away]
         if errors:
-            left = driver.put(clients(context), reached, former) if former else {}
+            left = driver.set_backends(clients(context), reached, former) if former else {}
             errors += [f"{name} keeps the new configuration: {why}" for name, why in left.items()]
             raise StepError("\n".join(errors))
 

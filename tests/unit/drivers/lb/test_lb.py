@@ -126,7 +126,7 @@ def serving(setup: Setup) -> dict[str, bool]:
 
 
 def test_an_external_program_sets_and_reports_the_backends(external: Setup) -> None:
-    assert external.driver.put(external.clients, external.balancers, [M1, M2]) == {}
+    assert external.driver.set_backends(external.clients, external.balancers, [M1, M2]) == {}
     assert serving(external) == {"10.0.0.1": True, "10.0.0.2": True}
 
 
@@ -135,7 +135,7 @@ def test_an_external_load_balancer_is_named_after_the_endpoint(external: Setup) 
 
 
 def test_validation_runs_the_program_and_changes_nothing(external: Setup) -> None:
-    external.driver.put(external.clients, external.balancers, [M1])
+    external.driver.set_backends(external.clients, external.balancers, [M1])
     assert external.driver.validate(external.clients, external.balancers, [M1, M2]) == {}
     assert serving(external) == {"10.0.0.1": True}
 
@@ -149,7 +149,7 @@ def test_a_failure_of_the_program_is_reported_with_its_input(external: Setup) ->
 
 def test_draining_and_enabling_set_all_backends(external: Setup) -> None:
     driver, clients, one = external.driver, external.clients, external.balancers[0]
-    driver.put(clients, [one], [M1, M2])
+    driver.set_backends(clients, [one], [M1, M2])
     driver.set_aside(clients, one, [M1, M2], M1)
     assert serving(external) == {"10.0.0.2": True}
     driver.enable(clients, one, [M1, M2], M1)
@@ -178,7 +178,7 @@ def test_a_missing_program_is_reported(tmp_path: Path) -> None:
 @pytest.mark.parametrize("kind", ["haproxy", "nginx", "local"])
 def test_a_playbook_places_the_masters_on_every_balancer_of_ours(tmp_path: Path, kind: str) -> None:
     setup = Setup(tmp_path, kind)
-    assert setup.driver.put(setup.clients, setup.balancers, [M1, M2]) == {}
+    assert setup.driver.set_backends(setup.clients, setup.balancers, [M1, M2]) == {}
     wanted = [{"name": "m1", "address": "10.0.0.1"}, {"name": "m2", "address": "10.0.0.2"}]
     names = {"w1"} if kind == "local" else {"lb1", "lb2"}
     assert {name: own["lb_masters"] for name, own in setup.plays.placed.items()} == dict.fromkeys(names, wanted)
@@ -195,7 +195,7 @@ def test_validation_runs_the_playbook_in_check_mode(tmp_path: Path) -> None:
 
 def test_keepalived_gets_each_hosts_own_interface_priority_and_peers(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "haproxy", vip="10.0.0.5")
-    setup.driver.put(setup.clients, setup.balancers, [M1])
+    setup.driver.set_backends(setup.clients, setup.balancers, [M1])
     variables = {name: {k: v for k, v in own.items() if k != "lb_masters"} for name, own in setup.plays.placed.items()}
     assert variables == {
         "lb1": {"keepalived_interface": "eth1", "keepalived_priority": 150, "keepalived_peers": ["10.0.0.22"]},
@@ -207,7 +207,7 @@ def test_no_master_stays_drained_after_a_successful_update(tmp_path: Path) -> No
     setup = Setup(tmp_path, "haproxy")
     setup.plays.failures["lb2"] = "no"
     setup.ssh.stat = STAT
-    assert setup.driver.put(setup.clients, setup.balancers, [M1, M2]) == {"lb2": "no"}
+    assert setup.driver.set_backends(setup.clients, setup.balancers, [M1, M2]) == {"lb2": "no"}
     assert {(name, command) for name, _, command in setup.ssh.states} == {
         ("lb1", "set server masters/m1 state ready"),
         ("lb1", "set server masters/m2 state ready"),
@@ -231,9 +231,9 @@ def test_a_master_is_drained_through_the_admin_socket(tmp_path: Path, kind: str,
 def test_an_haproxy_that_runs_without_a_master_of_its_file_is_reloaded(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "local")
     setup.ssh.stat = STAT
-    assert setup.driver.put(setup.clients, setup.balancers, [M1, M2]) == {}
+    assert setup.driver.set_backends(setup.clients, setup.balancers, [M1, M2]) == {}
     assert setup.ssh.reloaded == []
-    assert setup.driver.put(setup.clients, setup.balancers, [M1, M2, M3]) == {}
+    assert setup.driver.set_backends(setup.clients, setup.balancers, [M1, M2, M3]) == {}
     assert setup.ssh.reloaded == [("w1", "kube-lb.service")]
 
 

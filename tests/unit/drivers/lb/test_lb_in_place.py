@@ -46,8 +46,8 @@ class Node:
         program = {"unit": "kube-lb.service", "files": files, "check": [], "reload": self.reload}
         return SshResult(0, json.dumps({"running": [program]}), "")
 
-    def put(self, *masters: Host) -> dict[str, str]:
-        return self.driver.put(self.clients, [self.balancer], masters)
+    def set_backends(self, *masters: Host) -> dict[str, str]:
+        return self.driver.set_backends(self.clients, [self.balancer], masters)
 
 
 @pytest.fixture
@@ -57,11 +57,11 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
 
 
 def test_a_master_is_added_drained_and_removed_without_a_trace(node: Node) -> None:
-    assert node.put(M1, M2) == {}
+    assert node.set_backends(M1, M2) == {}
     assert node.file.read_bytes() == KUBE_LB.replace(b"}", b"\tserver 10.0.0.2:6443   max_fails=2;\r\n}")
     node.driver.set_aside(node.clients, node.balancer, [M1, M2], M1)
     assert b"# set aside by scaler: \tserver 10.0.0.1" in node.file.read_bytes()
-    assert node.put(M1) == {}
+    assert node.set_backends(M1) == {}
     assert (node.file.read_bytes(), node.file.stat().st_mode & 0o777) == (KUBE_LB, 0o640)
     assert node.reloads.read_text() == "\n" * 3
     assert list(node.file.parent.glob(".scaler*")) == []
@@ -71,8 +71,8 @@ def test_a_master_is_added_drained_and_removed_without_a_trace(node: Node) -> No
 def test_a_masters_own_line_returns_when_its_removal_is_rolled_back(node: Node) -> None:
     text = KUBE_LB.replace(b"\tserver", b" server 10.0.0.2:6443 backup; # far away\r\n\tserver")
     node.file.write_bytes(text)
-    assert (node.put(M1), node.file.read_bytes()) == ({}, KUBE_LB)
-    assert (node.put(M1, M2), node.file.read_bytes()) == ({}, text)
+    assert (node.set_backends(M1), node.file.read_bytes()) == ({}, KUBE_LB)
+    assert (node.set_backends(M1, M2), node.file.read_bytes()) == ({}, text)
 
 
 def test_a_validation_changes_nothing(node: Node) -> None:
@@ -82,11 +82,11 @@ def test_a_validation_changes_nothing(node: Node) -> None:
 
 def test_the_old_file_returns_if_the_reload_fails(node: Node) -> None:
     node.reload = "echo no new workers; exit 1"
-    assert "no new workers" in node.put(M1, M2)["w1"]
+    assert "no new workers" in node.set_backends(M1, M2)["w1"]
     assert node.file.read_bytes() == KUBE_LB
 
 
 def test_an_edit_between_reading_and_writing_is_not_overwritten(node: Node) -> None:
     node.edit_after_reading = b"# mine\n"
-    assert "somebody else has just changed it" in node.put(M1, M2)["w1"]
+    assert "somebody else has just changed it" in node.set_backends(M1, M2)["w1"]
     assert node.file.read_bytes() == KUBE_LB + b"# mine\n"

@@ -46,7 +46,7 @@ def test_the_membership_of_a_healthy_cluster_is_consistent(plane: FakeControlPla
         "masters",
         "backends of lb1",
         "backends of lb2",
-        "nodes with the role",
+        "control-plane Nodes",
         "masters in the inventory",
     ]
     assert plane.context.measures["sets"]["learners"] == 0
@@ -89,7 +89,7 @@ def learner(plane: FakeControlPlane) -> None:
         (backend_down, "backends of lb1 lacks m3, which masters has"),
         (foreign_backend, "backends of lb1 has 10.0.0.99, which masters lacks"),
         (short_list, "etcd list of m2 lacks m3, which etcd's voters has"),
-        (lost_label, "nodes with the role lacks m3, which masters has"),
+        (lost_label, "control-plane Nodes lacks m3, which masters has"),
         (foreign_voter, "etcd in the inventory lacks x9, which etcd's voters has"),
         (learner, "1 learners in etcd"),
     ],
