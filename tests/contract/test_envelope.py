@@ -92,7 +92,7 @@ def test_success() -> None:
 @pytest.mark.usefixtures("live")
 def test_a_plan_changes_nothing_and_has_no_run() -> None:
     data = envelope(add_node("n1", "--plan"))["data"]
-    assert {key: type(value) for key, value in data.items()} == {**DATA, "run": type(None)}
+    assert {key: type(value) for key, value in data.items()} == {**DATA, "run": type(None), "digest": str}
     assert data["changed"] is False
     assert data["added"] == []
     assert data["plan"]["steps"]
@@ -161,6 +161,7 @@ CODES = {
     errors.InputError: (3, "input"),
     errors.PreflightError: (4, "preflight"),
     errors.GuardError: (5, "guard"),
+    errors.PlanChangedError: (5, "plan-changed"),
     errors.LockedError: (6, "locked"),
     errors.UnreachableError: (7, "unreachable"),
     errors.IntegrityError: (8, "integrity"),
