@@ -25,9 +25,9 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the job in jo
 OneOrAll = Annotated[
     str, typer.Argument(metavar="[NAME]", help="Name of the job; all by default.", autocompletion=names.jobs)
 ]
-Own = Annotated[bool, typer.Option("--user", help="Install for your user's systemd, not the machine's.")]
+Own = Annotated[bool, typer.Option("--user", help="Use your user's systemd, not the machine's.")]
 Directory = Annotated[
-    Path | None, typer.Option(help="Write the units to this directory without starting them, for images and packages.")
+    Path | None, typer.Option(help="The directory of the units, for images and packages; systemd is not called.")
 ]
 _CRONJOB = "With --as cronjob"
 Image = Annotated[

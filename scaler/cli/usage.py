@@ -180,7 +180,7 @@ def _notes(param: TyperArgument | TyperOption, ctx: Context) -> list[str]:
     notes = []
     if param.min or param.max is not None:
         notes.append(f"{_range(param).capitalize()}.")
-    if isinstance(param, TyperOption) and param.type_descriptor.is_choice and "|" not in _placeholder(param):
+    if isinstance(param, TyperOption) and param.type_descriptor.is_choice and _placeholder(param).isupper():
         notes.append(f"One of {', '.join(map(str, param.type_descriptor.choices or ()))}.")
     if param.required and isinstance(param, TyperOption):
         notes.append(f"Required, unless ${param.envvar} is set." if param.envvar else "Required.")

@@ -68,14 +68,14 @@ class MembershipTable(Value):
 
     def differences(self) -> list[str]:
         """Return a sentence for each difference from the first row of the same kind: etcd members or masters."""
-        lines = [f"{self.learners} learners in etcd"] if self.learners else []
+        lines = [f"etcd has {self.learners} learner{'s' * (self.learners > 1)}"] if self.learners else []
         for of_etcd in (True, False):
             rows = [row for row in self.rows if row.of_etcd is of_etcd]
             for row in rows[1:]:
                 lacks = _list(set(rows[0].hosts) - set(row.hosts))
                 more = _list(set(row.hosts) - set(rows[0].hosts))
-                lines += [f"{row.title} lacks {lacks}, which {rows[0].title} has"] if lacks else []
-                lines += [f"{row.title} has {more}, which {rows[0].title} lacks"] if more else []
+                lines += [f"{lacks}: in {rows[0].title}, but not in {row.title}"] if lacks else []
+                lines += [f"{more}: in {row.title}, but not in {rows[0].title}"] if more else []
         return lines
 
 

@@ -24,13 +24,13 @@ def test_etcd_members_and_masters_are_each_compared_with_their_own_kind() -> Non
 def test_missing_and_surplus_hosts_are_two_sentences() -> None:
     differences = table(MembershipRow(title="backends of lb1", hosts=("m2", "m3", "m4"))).differences()
     assert differences == [
-        "backends of lb1 lacks m1, which masters has",
-        "backends of lb1 has m3, m4, which masters lacks",
+        "m1: in masters, but not in backends of lb1",
+        "m3, m4: in backends of lb1, but not in masters",
     ]
 
 
 def test_a_learner_is_a_difference_of_its_own() -> None:
-    assert table(learners=1).differences() == ["1 learners in etcd"]
+    assert table(learners=1).differences() == ["etcd has 1 learner"]
 
 
 def test_every_host_of_any_set_is_named_once_in_the_order_of_its_first_naming() -> None:

@@ -270,7 +270,7 @@ def test_a_full_etcd_gets_complete_commands(plane: FakeControlPlane) -> None:
 
 def test_a_learner_is_a_difference(plane: FakeControlPlane) -> None:
     plane.etcd.add_learner("https://10.0.0.9:2380")
-    assert "control-plane membership is inconsistent: 1 learners in etcd" in messages(collect(plane))
+    assert "control-plane membership is inconsistent: etcd has 1 learner" in messages(collect(plane))
 
 
 def test_reports_inconsistent_membership(plane: FakeControlPlane) -> None:
@@ -278,10 +278,9 @@ def test_reports_inconsistent_membership(plane: FakeControlPlane) -> None:
     plane.machines["m1"].lists = plane.machines["m1"].lists[:2]
     lines = messages(collect(plane))
     assert (
-        "control-plane membership is inconsistent: backends of lb2 lacks m3, which masters in the inventory has"
-        in lines
+        "control-plane membership is inconsistent: m3: in masters in the inventory, but not in backends of lb2" in lines
     )
-    assert "control-plane membership is inconsistent: etcd list of m1 lacks m3, which etcd's voters has" in lines
+    assert "control-plane membership is inconsistent: m3: in etcd's voters, but not in etcd list of m1" in lines
 
 
 def test_reports_nodes_that_are_not_ready_cordoned_missing_or_unlisted(plane: FakeControlPlane) -> None:

@@ -85,13 +85,13 @@ def learner(plane: FakeControlPlane) -> None:
 @pytest.mark.parametrize(
     ("harm", "expected"),
     [
-        (lost_backend, "backends of lb2 lacks m3, which masters has"),
-        (backend_down, "backends of lb1 lacks m3, which masters has"),
-        (foreign_backend, "backends of lb1 has 10.0.0.99, which masters lacks"),
-        (short_list, "etcd list of m2 lacks m3, which etcd's voters has"),
-        (lost_label, "control-plane Nodes lacks m3, which masters has"),
-        (foreign_voter, "etcd in the inventory lacks x9, which etcd's voters has"),
-        (learner, "1 learners in etcd"),
+        (lost_backend, "m3: in masters, but not in backends of lb2"),
+        (backend_down, "m3: in masters, but not in backends of lb1"),
+        (foreign_backend, "10.0.0.99: in backends of lb1, but not in masters"),
+        (short_list, "m3: in etcd's voters, but not in etcd list of m2"),
+        (lost_label, "m3: in masters, but not in control-plane Nodes"),
+        (foreign_voter, "x9: in etcd's voters, but not in etcd in the inventory"),
+        (learner, "etcd has 1 learner"),
     ],
 )
 def test_a_list_that_differs_is_reported_with_the_hosts_it_lacks(
