@@ -69,7 +69,7 @@ def restore_kernel(before: Optional[Dict[str, Any]]) -> List[str]:
         for name, value in before["sysctls"].items():
             if not (bridges and FOR_BRIDGES.fullmatch(name)) and not _write(name, value):
                 until_boot.append(f"sysctl {name}")
-    return stays + ([f"{', '.join(until_boot)} (a reboot resets them)"] if until_boot else [])
+    return stays + ([f"kernel state that a reboot resets: {', '.join(until_boot)}"] if until_boot else [])
 
 
 def _write(name: str, value: str) -> bool:

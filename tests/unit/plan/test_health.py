@@ -158,8 +158,8 @@ def test_missing_backends_and_etcd_servers_get_the_complete_command(plane: FakeC
     plane.balancers["lb2"].servers = {"m1": "10.0.0.1"}
     plane.machines["m1"].lists = ("https://10.0.0.1:2379",)
     status = collect(plane.session())
-    assert advice(status, "backends of lb2 lacks") == "repair it: scaler add-master m2 m3"
-    assert advice(status, "etcd list of m1 lacks") == "repair it: scaler add-master m1"
+    assert advice(status, "not in backends of lb2") == "repair it: scaler add-master m2 m3"
+    assert advice(status, "not in etcd list of m1") == "repair it: scaler add-master m1"
 
 
 def test_a_refused_certificate_gets_its_own_remedy(tmp_path: Path) -> None:

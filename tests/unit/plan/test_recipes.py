@@ -6,7 +6,6 @@ import pytest
 
 from scaler import steps
 from scaler.errors import InputError, PreflightError
-from scaler.install.reference import workers
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, add_node, init
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, NodeState
@@ -125,7 +124,7 @@ def add_one_master(build: add_master.MasterBuild, *nodes: Node) -> Plan:
     return add_master.plan(cluster(), state(*OLD, *nodes), [N1], states, voters=["m1"], allow_even=True, build=build)
 
 
-COPY = add_master.MasterBuild(early_node=add_node.NodeBuild(workers.STEPS), late_node=None)
+COPY = add_master.MasterBuild(early_node=add_node.NodeBuild(add_node.MODEL_STEPS), late_node=None)
 COPIED = ("nodes_registered", "certificates_issued", "entries_added", "model_installed", "kubelet_joined")
 STAGED = ("etcd_steady", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
 TESTED = ("join_verified", "etcd_steady", "etcd_snapshot", *MEMBER)

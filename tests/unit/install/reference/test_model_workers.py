@@ -11,10 +11,11 @@ from scaler import steps
 from scaler.install.installer import choose, node_installer
 from scaler.install.node_access import RENEWAL_BINDING
 from scaler.install.reference import bundle
-from scaler.install.reference.workers import STEPS, AdoptedWorkers, ModelWorkers
+from scaler.install.reference.workers import AdoptedWorkers, ModelWorkers
 from scaler.install.workers import TemplateWorkers
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes import add_node
+from scaler.plan.recipes.add_node import MODEL_STEPS
 from tests.fakes.context import Fakes, hosts
 from tests.unit import examples
 from tests.unit.install.reference.workers import model_of, worker
@@ -53,7 +54,7 @@ def test_the_settings_choose_the_installer_of_workers(
 
 
 def test_a_plan_from_a_model_has_the_steps_and_keys_that_journals_have() -> None:
-    build = add_node.NodeBuild(STEPS, source(), NodeEntries(names_on=("m1",)))
+    build = add_node.NodeBuild(MODEL_STEPS, source(), NodeEntries(names_on=("m1",)))
     plan = add_node.plan(examples.cluster(), examples.state(), [examples.N1], build=build)
     assert [spec.step for spec in plan.steps] == [
         "nodes_registered",
