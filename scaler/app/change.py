@@ -38,7 +38,7 @@ T = TypeVar("T")
 _ATTEMPTS = 5
 
 
-class Command(Protocol):
+class ChangeCommand(Protocol):
     """The options of the running command, its messages, and the results that it reports even after an error."""
 
     plan_only: bool
@@ -85,7 +85,7 @@ class Change:
     plans, which count in the digest of the first one.
     """
 
-    command: Command
+    command: ChangeCommand
     show: Callable[[Runner, Proposal], None]
     confirm: Callable[[], None]
     new_observer: Callable[[], Observer]
@@ -292,25 +292,25 @@ class Change:
             return act(session)
 
 
-def lock_for(command: Command, cluster: str, doing: str) -> AbstractContextManager[None]:
+def lock_for(command: ChangeCommand, cluster: str, doing: str) -> AbstractContextManager[None]:
     """Return the cluster's lock on this machine; --plan blocks nobody, but is refused while a change holds the lock."""
     return nullcontext() if command.plan_only and not lock.inspect(cluster) else lock.locked(cluster, doing)
 
 
-def read_runs(command: Command, session: Runner) -> list[history.Run]:
+def read_runs(command: ChangeCommand, session: Runner) -> list[history.Run]:
     """Return the runs of all machines, and warn if some may be missing."""
     runs = session.all_runs()
     _warn_of_unshared(command, session)
     return runs
 
 
-def warn_of_unfinished(command: Command, cluster: str) -> None:
+def warn_of_unfinished(command: ChangeCommand, cluster: str) -> None:
     """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
     if incomplete := history.unfinished_warning(cluster):
         command.say(f"warning: {incomplete}")
 
 
-def _warn_of_unshared(command: Command, session: Runner) -> None:
+def _warn_of_unshared(command: ChangeCommand, session: Runner) -> None:
     if session.shared and session.shared.warning and session.shared.warning not in command.warnings:
         command.warn(session.shared.warning)
 
