@@ -30,7 +30,6 @@ class DaemonSet(NamedTuple):
     namespace: str
     version: str
     environment: Mapping[str, str]
-    arguments: tuple[str, ...] = ()
     ready: int = 0
     wanted: int = 0
     driver: str = ""
@@ -77,14 +76,12 @@ def _parse(kube: Kube, manifest: JsonObject, namespace: str, container: str) -> 
             environment[each["name"]] = maps[name].get(reference["key"], "")
         else:
             environment[each["name"]] = str(each.get("value", ""))
-    arguments = (*(main.get("command") or ()), *(main.get("args") or ()))
     status, volumes = manifest.get("status", {}), manifest["spec"]["template"]["spec"].get("volumes") or ()
     return DaemonSet(
         manifest["metadata"]["name"],
         namespace,
         version_of(main["image"]),
         environment,
-        arguments,
         ready=int(status.get("numberReady", 0)),
         wanted=int(status.get("desiredNumberScheduled", 0)),
         driver=_driver(manifest),

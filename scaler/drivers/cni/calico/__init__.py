@@ -225,7 +225,7 @@ def _store(clients: CniClients, environment: Mapping[str, str]) -> Datastore | N
 def _node_names(store: Datastore) -> dict[str, str]:
     """Return the name of each Node by its name in Calico's etcd, which is the hostname by default."""
     names = {}
-    for node in store.of("nodes") if isinstance(store, EtcdDatastore) else ():
+    for node in store.list_objects("nodes") if isinstance(store, EtcdDatastore) else ():
         references = {each["orchestrator"]: each.get("nodeName") for each in objects.spec_of(node).get("orchRefs", ())}
         names[node["metadata"]["name"]] = references.get("k8s") or node["metadata"]["name"]
     return names

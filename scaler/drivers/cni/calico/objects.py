@@ -100,7 +100,7 @@ class Calico(Network):
 class Datastore(Protocol):
     """Calico's datastore."""
 
-    def of(self, kind: str) -> list[JsonObject]:
+    def list_objects(self, kind: str) -> list[JsonObject]:
         """Return all objects of ``kind``, a plural word."""
 
     def members(self) -> tuple[CalicoNode, ...]:
@@ -113,7 +113,7 @@ class ApiDatastore:
     def __init__(self, kube: Kube) -> None:
         self._kube = kube
 
-    def of(self, kind: str) -> list[JsonObject]:
+    def list_objects(self, kind: str) -> list[JsonObject]:
         """Return all objects of ``kind``."""
         return self._kube.get(Resource(GROUP, kind))
 
@@ -136,14 +136,14 @@ class EtcdDatastore:
     def __init__(self, etcd: Etcd) -> None:
         self._etcd = etcd
 
-    def of(self, kind: str) -> list[JsonObject]:
+    def list_objects(self, kind: str) -> list[JsonObject]:
         """Return all objects of ``kind``."""
         return [json.loads(value) for _, value in sorted(self._etcd.read(f"{_PREFIX}{kind}/").items())]
 
     def members(self) -> tuple[CalicoNode, ...]:
         """Return Calico's own nodes."""
         found = []
-        for item in self.of("nodes"):
+        for item in self.list_objects("nodes"):
             meta, bgp = item["metadata"], (item.get("spec") or {}).get("bgp") or {}
             found.append(
                 CalicoNode(
@@ -163,7 +163,7 @@ def spec_of(data: JsonObject) -> dict[str, Any]:
 
 def pools(objects: Datastore, *, ipv6: bool = False) -> tuple[IpPool, ...]:
     """Return the pools of one address family that are not disabled."""
-    found = [IpPool.model_validate(spec_of(item)) for item in objects.of("ippools")]
+    found = [IpPool.model_validate(spec_of(item)) for item in objects.list_objects("ippools")]
     return tuple(pool for pool in found if not pool.disabled and (":" in pool.cidr) is ipv6)
 
 
@@ -180,7 +180,7 @@ def felix(objects: Datastore) -> Felix:
 def peers(objects: Datastore) -> tuple[BgpPeer, ...]:
     """Return the BGPPeers of IPv4."""
     found = []
-    for item in objects.of("bgppeers"):
+    for item in objects.list_objects("bgppeers"):
         meta = item["metadata"]
         found.append(
             BgpPeer.model_validate({**spec_of(item), "name": meta["name"], "labels": meta.get("labels") or {}})
@@ -189,4 +189,4 @@ def peers(objects: Datastore) -> tuple[BgpPeer, ...]:
 
 
 def _default(objects: Datastore, kind: str) -> dict[str, Any]:
-    return next((spec_of(item) for item in objects.of(kind) if item["metadata"]["name"] == "default"), {})
+    return next((spec_of(item) for item in objects.list_objects(kind) if item["metadata"]["name"] == "default"), {})

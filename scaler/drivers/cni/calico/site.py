@@ -40,15 +40,15 @@ def full_pools(objects: Datastore, pools: Sequence[IpPool]) -> tuple[str, ...]:
     """
     taken: Counter[str] = Counter()
     networks = {pool.cidr: ip_network(pool.cidr) for pool in pools}
-    for each in objects.of("blockaffinities"):
+    for each in objects.list_objects("blockaffinities"):
         taken.update(_containing_pools(each["spec"]["cidr"], networks))
     blocks = {pool.cidr: 1 << max(pool.block_size - networks[pool.cidr].prefixlen, 0) for pool in pools}
     without = {cidr for cidr, count in blocks.items() if taken[cidr] >= count}
     if not without:
         return ()
-    strict = any(spec_of(each).get("strictAffinity") for each in objects.of("ipamconfigs"))
+    strict = any(spec_of(each).get("strictAffinity") for each in objects.list_objects("ipamconfigs"))
     free = set[str]()
-    for each in [] if strict else objects.of("ipamblocks"):
+    for each in [] if strict else objects.list_objects("ipamblocks"):
         if each["spec"].get("unallocated"):
             free.update(_containing_pools(each["spec"]["cidr"], networks))
     return tuple(sorted(without - free))
@@ -65,7 +65,7 @@ def denying_policies(
     """Return the GlobalNetworkPolicies that deny all traffic of test pods with these labels, whatever others allow."""
     return tuple(
         each["metadata"]["name"]
-        for each in objects.of("globalnetworkpolicies")
+        for each in objects.list_objects("globalnetworkpolicies")
         if _denies(GlobalPolicy.model_validate(spec_of(each)), labels, namespace_labels)
     )
 
