@@ -42,7 +42,7 @@ def create(
         raise InputError(f"cluster {session.name} has a pool {spec.name} already")
     if not existing:
         session.cloud.check_copy(original, spec)
-    return recipes.create(session.name, original, spec, there=existing, verify=verify)
+    return recipes.create(session.name, original, spec, existing=existing, verify=verify)
 
 
 def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:

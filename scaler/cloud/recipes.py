@@ -162,7 +162,7 @@ def grow(
             pool=pool.id,
             size=size,
             before=pool.target,
-            had=pool.target,
+            original_size=pool.target,
             autoscaling=autoscaling,
             autoscaler=autoscaler,
             begun=begun,
@@ -247,8 +247,8 @@ def shrink(
     )
 
 
-def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, verify: bool = False) -> PoolPlan:
-    """Return the plan that creates a pool like another one; if it is ``there`` already, only wait for its nodes."""
+def create(cluster: str, like: Pool, spec: PoolSpec, *, existing: Pool | None, verify: bool = False) -> PoolPlan:
+    """Return the plan that creates a pool like another one; for an ``existing`` pool, only wait for its nodes."""
     must_divide_evenly(like, spec.size)
     # Such a pool starts with its size as its min, and gets the real min when its nodes are there.
     limits = spec.bounds_like(like)
@@ -256,9 +256,9 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
     return PoolPlan(
         change="pool-create",
         cluster=cluster,
-        hosts=(PoolUnit(name=spec.name, what="pool", id=there.id if there else ""),),
+        hosts=(PoolUnit(name=spec.name, what="pool", id=existing.id if existing else ""),),
         steps=(
-            *step_for("pool_created", [spec.name], when=there is None),
+            *step_for("pool_created", [spec.name], when=existing is None),
             *step_for("pool_nodes_ready", [spec.name]),
             *step_for("pool_nodes_verified", [spec.name], when=verify),
             *step_for("pool_autoscaling_set", [spec.name], when=lowers_min),
@@ -270,7 +270,7 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
             spec=spec,
             size=spec.size,
             before=0,
-            there={},
+            original_nodes={},
             autoscaling=limits if lowers_min else None,
             verify=NodesToVerify(which="new") if verify else None,
         ),

@@ -72,7 +72,7 @@ def replan_size(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> P
     begun = _last_operation(resumed.run, "set-size")
     rest = scale.prepare(session, wants.pool, str(wants.size), options, progress=resumed.progress, begun=begun)
     # A rollback restores the size from before the first run.
-    return rest.wanting(had=wants.had)
+    return rest.wanting(original_size=wants.original_size)
 
 
 def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
@@ -98,7 +98,7 @@ def replan_creation(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) 
     if not wants.spec:
         raise InputError(f"run {resumed.run.name} cannot be resumed: its journal lacks the new pool")
     creation = pools.create(session, wants.spec, like=wants.pool, verify=wants.verify is not None, resuming=True)
-    return creation.wanting(there=_known_nodes(resumed.run, wants))
+    return creation.wanting(original_nodes=_known_nodes(resumed.run, wants))
 
 
 def replan_autoscaling(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -> PoolPlan:
@@ -146,7 +146,7 @@ def _known_nodes(run: Run, first: Wants) -> dict[str, str] | None:
     """Return the Nodes not to report as added: those from before the change, and those that ``run`` has reported."""
     recorded = [fact["there"] for fact in run.facts if "there" in fact]
     # A run that was killed or stopped wrote its Nodes only to the journal, and did not report them.
-    return recorded[-1] if recorded and run.status in {"done", "failed"} else first.there
+    return recorded[-1] if recorded and run.status in {"done", "failed"} else first.original_nodes
 
 
 def _last_operation(run: Run, change: str) -> Operation | None:

@@ -86,7 +86,9 @@ def prepare(
         settled=at_size and earlier == current,
         verify=(options.earlier_verify or _nodes_to_verify(nodes, size)) if options.verify else None,
     )
-    plan = cluster_autoscaler.with_warning(session, [pool], plan.wanting(there=earlier, provider_picks=provider_picks))
+    plan = cluster_autoscaler.with_warning(
+        session, [pool], plan.wanting(original_nodes=earlier, provider_picks=provider_picks)
+    )
     # A rollback drains nodes that fail the smoke tests before it removes them.
     return plan.model_copy(update={"drain": options.drain}) if options.verify and options.rollback else plan
 

@@ -67,12 +67,12 @@ class Credential(NamedTuple):
 class HostCredentials(NamedTuple):
     """The files that certainly belong to the node, and the other credentials on the host.
 
-    ``proven`` means that a kubeconfig of its kubelet or kube-proxy is for this cluster.
+    ``is_of_cluster`` means that a kubeconfig of its kubelet or kube-proxy is for this cluster.
     """
 
     own: tuple[str, ...]
     others: tuple[Credential, ...]
-    proven: bool = False
+    is_of_cluster: bool = False
     ca_keys: tuple[Credential, ...] = ()
 
 
@@ -139,7 +139,7 @@ def classify(
     """
     configs = {path: config for path, text in files.items() if (config := _parse_kubeconfig(path, text, files))}
     node_configs = [configs[path] for path in parts.kubeconfigs if path in configs]
-    proven = any(any(identity.matches(config.clusters)) for config in node_configs)
+    is_of_cluster = any(any(identity.matches(config.clusters)) for config in node_configs)
     # The administrator's kubeconfig may be for a load balancer that has a CA of its own.
     identity = ClusterIdentity(
         "\n".join([identity.ca, *(ca for each in node_configs for ca, _ in each.clusters)]), identity.server
@@ -165,7 +165,7 @@ def classify(
         own = set()
     left = tuple(Credential(path, gives) for path, gives in sorted(others.items()) if path not in own)
     ca_keys = tuple(each for each in left if each.path not in configs and _is_ca_key(each.path, files))
-    return HostCredentials(tuple(sorted(own)), left, proven, ca_keys)
+    return HostCredentials(tuple(sorted(own)), left, is_of_cluster, ca_keys)
 
 
 def _is_ca_key(path: str, files: Mapping[str, str]) -> bool:

@@ -6,7 +6,7 @@ from typing import ClassVar, Literal
 
 from pydantic import Field
 
-from scaler.model.base import Value
+from scaler.model.base import AliasedValue, Value
 from scaler.model.inventory import Subject
 from scaler.model.pools import Autoscaling, Instance, Operation, Pool, PoolSpec
 from scaler.plan.plan import AnyPlan
@@ -96,27 +96,27 @@ class Growth(Value):
     uncordon: tuple[str, ...] = ()
 
 
-class Wants(Value):
+class Wants(AliasedValue):
     """The requests to a cloud; only the fields that the change needs are set.
 
-    ``size`` is the absolute target size. ``before`` is the target size at planning, and ``had`` the size before the
-    first run of this change, to which a rollback returns. ``begun`` is the cloud's operation of an earlier run that
-    this run continues. ``there`` has the UIDs, by name, of the pool's Nodes at the beginning of this change, to find
-    out which were added and removed; None if they were not read. ``verify`` selects the Nodes to test. With
-    ``provider_picks`` the cloud chooses which instances it terminates. ``machines`` are the instances to remove, by
-    Node; ``sizes`` is the size of each pool afterwards.
+    ``size`` is the absolute target size. ``before`` is the target size at planning, and ``original_size`` the size
+    before the first run of this change, to which a rollback returns. ``begun`` is the cloud's operation of an earlier
+    run that this run continues. ``original_nodes`` has the UIDs, by name, of the pool's Nodes at the beginning of this
+    change, to find out which were added and removed; None if they were not read. ``verify`` selects the Nodes to test.
+    With ``provider_picks`` the cloud chooses which instances it terminates. ``machines`` are the instances to remove,
+    by Node; ``sizes`` is the size of each pool afterwards.
     """
 
     pool: str = ""
     size: int | None = None
     before: int | None = None
-    had: int | None = None
+    original_size: int | None = Field(default=None, validation_alias="had", serialization_alias="had")
     autoscaling: Autoscaling | None = None
     autoscaler: Autoscaler = ""
     spec: PoolSpec | None = None
     masters: int | None = None
     begun: Operation | None = None
-    there: dict[str, str] | None = None
+    original_nodes: dict[str, str] | None = Field(default=None, validation_alias="there", serialization_alias="there")
     verify: NodesToVerify | None = None
     provider_picks: bool = False
     machines: dict[str, NodeMachine] = Field(default={})

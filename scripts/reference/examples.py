@@ -77,7 +77,7 @@ def pool_plans() -> dict[str, PoolPlan]:
         "remove-node w1 w2": pools.shrink("prod", removal, Drain(), max_unavailable=1),
         "replace-node w1 --verify": _replace_machines("w1", None),
         "pool replace web new --verify": _replace_machines("w1 w2", _NEW_POOL),
-        "pool create new --verify": pools.create("prod", _POOL, _NEW_POOL, there=None, verify=True),
+        "pool create new --verify": pools.create("prod", _POOL, _NEW_POOL, existing=None, verify=True),
         "pool delete web": pools.delete("prod", _POOL, identities=identities, pods=_PODS, drain=Drain()),
         "pool autoscale web": pools.autoscale("prod", _POOL, Autoscaling(on=True, min=1, max=5)),
         "add-master m4 m5": pools.add_masters("prod", ("m1", "m2", "m3"), ("m4", "m5")),

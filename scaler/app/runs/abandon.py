@@ -30,9 +30,9 @@ if TYPE_CHECKING:
 
 
 class Abandonment(NamedTuple):
-    """The end of the run ``of``; ``later`` is what each of its hosts still needs, and it has ``cordoned`` nodes."""
+    """The end of ``run``; ``later`` is what each of its hosts still needs, and it has ``cordoned`` nodes."""
 
-    of: Run
+    run: Run
     plan: AnyPlan
     later: dict[str, str]
     cordoned: tuple[str, ...]

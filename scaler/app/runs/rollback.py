@@ -38,13 +38,13 @@ RECEIPTS = tuple(f"/var/lib/scaler/{bundle}.json" for bundle in ("worker", "mast
 
 
 class PreparedRollback(NamedTuple):
-    """Describe a rollback of the run ``of``.
+    """Describe a rollback of ``run``.
 
     ``begun`` are the steps to undo, by host; they are undone in reverse order. ``keeps`` are the hosts that are not
     rolled back, with the reason.
     """
 
-    of: Run
+    run: Run
     plan: Plan
     begun: Mapping[str, tuple[str, ...]]
     keeps: Mapping[str, str]
@@ -125,7 +125,7 @@ def prepare(
 
 def roll_back(session: Session, prepared: PreparedRollback, observers: Iterable[Observer]) -> Outcome:
     """Roll back with a journal of its own; the steps are undone in the context of the run that started them."""
-    context = _context_of(session, prepared.of, prepared.before)
+    context = _context_of(session, prepared.run, prepared.before)
     return session.roll_back(context, prepared.plan, prepared.begun, prepared.keeps, observers)
 
 

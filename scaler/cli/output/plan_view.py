@@ -67,7 +67,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
 
 def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool = False) -> None:
     """Print what a rollback will undo, in order, and which hosts it will not change."""
-    out().print(f"Plan: roll back run {prepared.of.name} on cluster {prepared.plan.cluster}", style="bold")
+    out().print(f"Plan: roll back run {prepared.run.name} on cluster {prepared.plan.cluster}", style="bold")
     _print(f"  also roll back run {run}, which this run continued" for run in prepared.earlier)
     hosts = dict[tuple[str, ...], list[str]]()
     for host in prepared.rolled_back:
@@ -79,7 +79,7 @@ def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool
     kept = by_host((name, f"host {name} is not changed: {why}") for name, why in prepared.keeps.items())
     _print((f"  {line}" for line in shown(kept, verbose=verbose).splitlines()), "yellow")
     _print((f"warning: {each}" for each in prepared.plan.warnings), "yellow")
-    if isinstance(plan := prepared.of.plan, Plan):
+    if isinstance(plan := prepared.run.plan, Plan):
         changed = {step for undone in hosts for step in undone if has_undo([step])}
         specs = [spec for spec in plan.steps if spec.step in changed and not spec.has("restarts-api-servers")]
         _section("Changes on existing hosts that are undone:", _changes(plan, specs, cluster, verbose=verbose))

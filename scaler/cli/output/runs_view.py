@@ -147,7 +147,7 @@ def rollback_data(prepared: PreparedRollback, outcome: Outcome | None) -> dict[s
     return {
         "plan": prepared.plan.to_json(),
         "run": outcome.run if outcome else None,
-        "rolls_back": prepared.of.name,
+        "rolls_back": prepared.run.name,
         "taken_back": list(outcome.succeeded) if outcome else [],
         "left": dict(outcome.left if outcome else prepared.keeps),
         "later": outcome.later if outcome else {},
@@ -184,7 +184,7 @@ def _show_later(later: Mapping[str, str]) -> None:
 
 def show_abandonment(prepared: Abandonment) -> None:
     """Print which run will be given up, and what it leaves behind."""
-    run, console = prepared.of, out()
+    run, console = prepared.run, out()
     console.print(f"Plan: give up run {run.name} ({run.change}) on cluster {prepared.plan.cluster}", style="bold")
     console.print("No host is changed. The run can then be neither resumed nor rolled back, and blocks no job.")
     _show_later(prepared.later)
@@ -194,7 +194,7 @@ def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str
     """Return the outcome of giving up a run for programs; ``outcome`` is None if nothing was done."""
     return {
         "run": outcome.run if outcome else None,
-        "abandons": prepared.of.name,
+        "abandons": prepared.run.name,
         "later": prepared.later,
         "changed": outcome is not None,
     }
@@ -203,4 +203,4 @@ def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str
 def show_abandoned(prepared: Abandonment, outcome: Outcome | None) -> None:
     """Print that the run is given up."""
     if outcome:
-        out().print(f"done: gave up run {prepared.of.name}")
+        out().print(f"done: gave up run {prepared.run.name}")

@@ -113,7 +113,7 @@ def plan(session: CloudSession, request: ReplaceRequest, work: Work) -> PoolPlan
             size=replacement.new.size if replacement.new and not request.rolls_back else replacement.size,
             before=replacement.size,
             autoscaler=options.autoscaler,
-            there={},
+            original_nodes={},
             verify=NodesToVerify(which="new") if options.verify and work.rounds else None,
             machines=dict(work.machines),
             replacement=replacement,

@@ -28,7 +28,7 @@ def uids(instances: Sequence[Instance], nodes: Iterable[Node]) -> dict[str, str]
 
 def report_changes(context: CloudContext, ready: Mapping[str, str], present: Mapping[str, str]) -> None:
     """Report which ``ready`` Nodes are new, and which earlier Nodes are not ``present`` any more."""
-    earlier = context.plan.wants.there
+    earlier = context.plan.wants.original_nodes
     if earlier is None:
         # The plan is from an older version of scaler, which did not store the Nodes from before the change.
         return
@@ -46,6 +46,6 @@ def report_terminated(context: CloudContext, names: Iterable[str]) -> None:
 
 def _report(context: CloudContext, added: Mapping[str, str], removed: Sequence[str]) -> None:
     context.measures |= {"added": dict(added), "removed": list(removed)}
-    earlier = context.plan.wants.there or {}
+    earlier = context.plan.wants.original_nodes or {}
     # A run that resumes this one must not report the same Nodes again.
     context.note({"there": {name: uid for name, uid in earlier.items() if name not in removed} | dict(added)})

@@ -61,7 +61,7 @@ class PoolSized:
             # The size was never requested, or someone has requested another one since.
             return
         alive = base.active_instances(context, pool)
-        started = max(len(alive), wants.had or 0)
+        started = max(len(alive), wants.original_size or 0)
         if started >= pool.target:
             return
         size = zones.room_for(pool, started, [each.zone for each in alive])

@@ -43,7 +43,7 @@ class PoolNodesVerified:
         chosen = {node.name: node for node in _nodes_by_machine(context).values() if node.metadata.uid not in old}
         if not _tests_all(context.plan):
             # An old node that is still not Ready must not fail the growth, or be terminated by its rollback.
-            earlier = set((context.plan.wants.there or {}).values())
+            earlier = set((context.plan.wants.original_nodes or {}).values())
             chosen = {key: node for key, node in chosen.items() if node.ready or node.metadata.uid not in earlier}
         if not chosen:
             return {}

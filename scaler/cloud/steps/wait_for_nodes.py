@@ -93,7 +93,7 @@ class _PoolPoller:
         self._has_state = True
         running = self._in_state("running")
         self.ready = [each for each in running if any(node.ready and _runs_on(each, node) for node in self._nodes)]
-        earlier = context.plan.wants.there or {}
+        earlier = context.plan.wants.original_nodes or {}
         old_uids = set(earlier.values()) if len(earlier) < size else set()
         self.broken = [n for n in nodes_of(running, self._nodes).values() if not n.ready and n.metadata.uid in old_uids]
         settled = len(self.ready) + len(self.broken)

@@ -258,7 +258,7 @@ class Inventory:
             port = str(shown.get("ansible_port", ""))
             line = self.installer.ini_line(name, shown | ({"ansible_port": int(port)} if port.isdigit() else {}))
         else:
-            line = YamlEntry.of(name, shown).lines[0]
+            line = YamlEntry.from_values(name, shown).lines[0]
         return InventoryLine(action="add" if joins else "delete", group=group, host=name, line=line)
 
     def _target(self, name: str) -> str:

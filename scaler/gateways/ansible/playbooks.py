@@ -166,7 +166,7 @@ class RunnerPlaybooks:
                 output = Path(stdout.name).read_text(encoding="utf-8", errors="replace")
         finally:
             shutil.rmtree(private, ignore_errors=True)
-        results = {host.name: seen.of(host.name) for host in hosts}
+        results = {host.name: seen.result_for(host.name) for host in hosts}
         silent = not seen.heard or (done.rc != 0 and not any(result.failure for result in results.values()))
         if silent:
             raise ScalerError(f"playbook {playbook} did not run:\n" + "\n".join(output.splitlines()[-15:]))
@@ -229,7 +229,7 @@ class _Results:
         """Return whether any host has a result."""
         return bool(self._results or self._failures)
 
-    def of(self, host: str) -> HostRun:
+    def result_for(self, host: str) -> HostRun:
         # ansible-runner can lose events (runner#1330), also that of a failure. So only the stats at the end confirm
         # that a host has succeeded.
         if host not in self._failures and not (host in self._results and host in self._succeeded):

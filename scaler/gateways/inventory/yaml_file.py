@@ -41,7 +41,7 @@ class YamlEntry(NamedTuple):
     comments: Sequence[str] = ()
 
     @classmethod
-    def of(cls, name: str, values: Mapping[str, Any]) -> YamlEntry:
+    def from_values(cls, name: str, values: Mapping[str, Any]) -> YamlEntry:
         """Return the entry of ``name`` with ``values``."""
         inline = _bare(yaml.safe_dump({name: dict(values) or None}, default_flow_style=True, sort_keys=False, **_AS_IS))
         return cls([inline.rstrip()], inline)
@@ -96,7 +96,7 @@ class YamlFile:
 
     def entry(self, name: str, values: Mapping[str, Any]) -> YamlEntry:
         """Return the entry of a host with ``values``."""
-        return YamlEntry.of(name, values)
+        return YamlEntry.from_values(name, values)
 
     def take(self, place: Place, name: str, *, comments: bool = True) -> YamlEntry:
         """Remove ``name`` from the map at ``place``, with the ``comments`` above it, and return its entry."""

@@ -115,7 +115,7 @@ def _inspect(
     parts = parts._replace(control_plane=tuple(name for name in parts.control_plane if name not in stopping))
     identity = ClusterIdentity(admin.ca.decode(), admin.server)
     found = credentials.inspect(ssh, host, parts, identity, spared=str(config) if _is_here(known) else "")
-    return Detached(parts, found) if known.uid or found.proven else None
+    return Detached(parts, found) if known.uid or found.is_of_cluster else None
 
 
 def _is_here(known: RecordedIdentity) -> bool:

@@ -70,6 +70,6 @@ def test_warns_if_a_killed_run_did_not_lower_the_size() -> None:
 )
 def test_each_node_is_reported_by_exactly_one_run(status: str, there: dict[str, str]) -> None:
     run = cast("Run", SimpleNamespace(status=status, facts=[{"intent": "set-size"}, {"there": {"b": "2"}}]))
-    first = Wants(there={"a": "1"})
+    first = Wants(original_nodes={"a": "1"})
     assert resume._known_nodes(run, first) == there
     assert resume._known_nodes(cast("Run", SimpleNamespace(status=status, facts=[])), first) == {"a": "1"}

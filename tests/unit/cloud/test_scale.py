@@ -76,11 +76,11 @@ def test_a_rollback_of_failed_nodes_has_the_drain_options(session: FakeSession) 
 
 
 def test_nodes_that_joined_between_two_runs_are_still_reported(session: FakeSession) -> None:
-    there = planned(session, "+1", ScaleOptions()).wants.there
+    there = planned(session, "+1", ScaleOptions()).wants.original_nodes
     assert there == {name: node["metadata"]["uid"] for name, node in session.kube.of("Node").items()}
     first = {"web-1": there["web-1"]}
     plan = planned(session, "3", ScaleOptions(earlier_nodes=first))
-    assert (steps(plan), plan.wants.there) == (["pool_sized", "pool_nodes_ready"], first)
+    assert (steps(plan), plan.wants.original_nodes) == (["pool_sized", "pool_nodes_ready"], first)
     assert planned(session, "3", ScaleOptions(earlier_nodes=there)).empty
 
 

@@ -96,7 +96,7 @@ class Disk:
         def short(path: str) -> str:
             return path.removeprefix(str(self.root))
 
-        return {*map(short, found.own)}, {short(each.path): each.gives for each in found.others}, found.proven
+        return {*map(short, found.own)}, {short(each.path): each.gives for each in found.others}, found.is_of_cluster
 
 
 @pytest.fixture

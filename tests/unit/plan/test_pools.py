@@ -102,7 +102,7 @@ def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
     # What is there is no new size.
     recipes.must_allow_size(zonal.model_copy(update={"target": 5}), 5, "")
     with pytest.raises(GuardError, match="multiple of 3"):
-        recipes.create("prod", zonal, PoolSpec(name="batch", size=4), there=None)
+        recipes.create("prod", zonal, PoolSpec(name="batch", size=4), existing=None)
 
 
 @pytest.mark.parametrize("autoscaler", ["", "keep", "pin", "disable"])
@@ -173,7 +173,7 @@ def test_the_nodes_of_a_pool_that_is_deleted_share_its_fate() -> None:
 
 def test_a_pool_that_is_there_already_is_only_waited_for() -> None:
     spec = PoolSpec(name="batch", size=2)
-    assert [each.step for each in recipes.create("prod", pool(), spec, there=pool(name="batch")).steps] == [
+    assert [each.step for each in recipes.create("prod", pool(), spec, existing=pool(name="batch")).steps] == [
         "pool_nodes_ready"
     ]
 

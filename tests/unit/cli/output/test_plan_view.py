@@ -208,7 +208,7 @@ def test_plans_for_pools_have_their_sizes(shown: Show, tmp_path: Path) -> None:
     assert "nodes of pool web 3 → 5" in grown
     assert "Rollback: none" in grown
     assert "Rollback: automatic" in shown(recipes.grow("prod", pool, 5, rollback=True), known)
-    assert "0 → 2" in shown(recipes.create("prod", pool, PoolSpec(name="new", size=2), there=None), known)
+    assert "0 → 2" in shown(recipes.create("prod", pool, PoolSpec(name="new", size=2), existing=None), known)
     assert "3 → 0" in shown(recipes.delete("prod", pool, identities={}, pods=(), drain=Drain()), known)
     assert "2 to 9" in shown(recipes.autoscale("prod", pool, Autoscaling(on=True, min=2, max=9)), known)
     assert "masters 1 → 3" in shown(recipes.add_masters("prod", ["a"], ["b", "c"]), known)

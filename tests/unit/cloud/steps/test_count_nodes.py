@@ -40,7 +40,7 @@ class Rig:
 
     def plan(self, size: int, there: dict[str, str] | None) -> PoolPlan:
         web = self.cloud.web
-        return recipes.grow("prod", web, size).wanting(there=there, provider_picks=size < web.target)
+        return recipes.grow("prod", web, size).wanting(original_nodes=there, provider_picks=size < web.target)
 
     def run(self, plan: PoolPlan) -> dict[str, Any]:
         return pool_outcome.data(plan, Engine(self.context(plan), [self]).run())
@@ -131,5 +131,5 @@ def test_a_node_whose_machine_is_leaving_is_not_counted() -> None:
 
 def test_all_nodes_of_a_new_pool_are_added() -> None:
     rig = Rig()
-    data = rig.run(recipes.create("prod", WEB, PoolSpec(name="web", size=2), there=rig.cloud.web))
+    data = rig.run(recipes.create("prod", WEB, PoolSpec(name="web", size=2), existing=rig.cloud.web))
     assert (data["added"], data["removed"]) == (["web-1", "web-2"], [])

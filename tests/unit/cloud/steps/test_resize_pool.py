@@ -103,7 +103,7 @@ def test_a_rollback_keeps_a_size_that_another_client_set() -> None:
 def test_a_resumed_run_rolls_back_to_the_size_before_the_first_run() -> None:
     cloud = FakeCloud(12, "aaaaa", per_zone=False)
     plan = grown(cloud, 12, 12)
-    first = plan.wanting(had=3)
+    first = plan.wanting(original_size=3)
     STEP.undo(context(cloud, first), first.hosts[0])
     assert cloud.requested == [5]
 

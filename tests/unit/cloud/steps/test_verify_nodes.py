@@ -189,14 +189,14 @@ def test_nodes_that_may_stay_untested_are_named_for_later() -> None:
 
 def test_a_pool_without_nodes_is_not_tested() -> None:
     rig = Rig(0)
-    plan = recipes.create("prod", WEB, PoolSpec(name="web", size=0), there=rig.cloud.web, verify=True)
+    plan = recipes.create("prod", WEB, PoolSpec(name="web", size=0), existing=rig.cloud.web, verify=True)
     assert STEP.apply(rig.context(plan), plan.hosts) == {}
     assert verification_namespace("r") not in {created["metadata"]["name"] for created in rig.kube.ever}
 
 
 def test_all_nodes_of_a_new_pool_are_new() -> None:
     rig = Rig(2)
-    plan = recipes.create("prod", WEB, PoolSpec(name="web", size=2), there=rig.cloud.web, verify=True)
+    plan = recipes.create("prod", WEB, PoolSpec(name="web", size=2), existing=rig.cloud.web, verify=True)
     assert [spec.step for spec in plan.steps] == ["pool_nodes_ready", "pool_nodes_verified"]
     assert rig.run(plan).succeeded == ("web",)
     assert rig.tested_nodes() == {"web-1", "web-2"}
