@@ -112,7 +112,7 @@ def _reboot(before: Cluster, names: str) -> Plan:
     states = reboot.RebootStates(nodes=names.split(), ready=names.split(), rebooted=())
     batches = reboot.batches(before, names.split(), begun=(), size=1)
     steps = tuple(spec for batch in batches for spec in reboot.steps(before, batch, states, Reboots(command="true")))
-    return Plan(change="reboot", cluster=before.name, hosts=_hosts(names), steps=steps)
+    return Plan(change="reboot", cluster=before.name, hosts=_hosts(names), steps=steps, adds_to="")
 
 
 def _machines(names: str) -> dict[str, NodeMachine]:

@@ -25,7 +25,9 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
     here = facts(addresses=("192.0.2.11", "192.0.2.51"), reach=(), time=time.time(), **(found or {}))
     ssh = SimpleNamespace(run=lambda *_, **__: SshResult(0, here.model_dump_json(), ""))
     known = cluster(workers=(), **groups)
-    session = SimpleNamespace(cluster=known, ssh=ssh, installer=choose(known.settings), may_prepare=False)
+    session = SimpleNamespace(
+        cluster=known, ssh=ssh, installer=choose(known.settings), may_prepare=False, machine_ids={}
+    )
     return preflight.must_pass(init._run_preflight(cast("Session", session), own))
 
 

@@ -251,8 +251,9 @@ def test_a_stopped_init_offers_no_rollback_and_its_refusal_names_the_resume(live
                 raise ScalerError("no space left")
 
     plan = add_node.prepare(live, NEW[:1], keep_going=False, progress=lambda _: None).plan
+    plan = plan.model_copy(update={"change": "init", "adds_to": "masters", "steps": plan.steps[:-1]})
     with pytest.raises(ScalerError) as stopped:
-        live.run(plan.model_copy(update={"change": "init"}), [FullDisk()])
+        live.run(plan, [FullDisk()])
     name = history.runs("prod")[-1].name
     assert stopped.value.hint == f"scaler runs resume {name}"
     assert (

@@ -25,6 +25,7 @@ from scaler.plan.catalog.steps import STEPS, Right, Tag
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import together
+from scripts.reference import examples
 from tests.declared_plans import undeclared_parts
 from tests.fakes import context
 
@@ -59,6 +60,11 @@ def test_each_step_belongs_to_a_change() -> None:
 def test_the_catalog_has_each_change_that_a_recipe_names() -> None:
     named = {each for _, text in sources(".*recipe") for each in re.findall(r'(?:change=|CHANGE = )"(.*?)"', text)}
     assert {"add-node", "pool-delete"} < named <= CHANGE_NAMES
+
+
+def test_the_example_plan_of_each_recipe_is_declared() -> None:
+    plans = [*examples.host_plans().values(), *examples.pool_plans().values()]
+    assert [part for plan in plans for part in undeclared_parts(plan)] == []
 
 
 def test_each_change_is_complete() -> None:

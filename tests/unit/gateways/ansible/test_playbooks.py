@@ -86,18 +86,18 @@ def test_each_host_has_its_own_result() -> None:
     results.on_event(event("runner_on_ok", "n2", "place the files", changed=False))
     results.on_event(event("runner_on_failed", "n3", "place the files", msg="no room", stderr="df says so"))
     results.on_event(end("n1", "n2", failed=("n3",)))
-    assert results.of("n1").changed
-    assert results.of("n1").results["place the files"]["payload_bytes"] == 10
-    assert (results.of("n2").changed, results.of("n2").failure) == (False, "")
-    assert results.of("n3").failure == "place the files: no room\ndf says so"
+    assert results.result_for("n1").changed
+    assert results.result_for("n1").results["place the files"]["payload_bytes"] == 10
+    assert (results.result_for("n2").changed, results.result_for("n2").failure) == (False, "")
+    assert results.result_for("n3").failure == "place the files: no room\ndf says so"
 
 
 def test_a_lost_host_is_reported_as_lost() -> None:
     results = _Results(None)
     results.on_event(event("runner_on_ok", "n1", "first", changed=True))
     results.on_event(event("runner_on_unreachable", "n1", "second", msg="Failed to connect"))
-    assert results.of("n1").failure == f"{UNREACHABLE}: second: Failed to connect"
-    assert results.of("n1").changed
+    assert results.result_for("n1").failure == f"{UNREACHABLE}: second: Failed to connect"
+    assert results.result_for("n1").changed
 
 
 def test_a_host_without_any_result_has_failed() -> None:
@@ -105,7 +105,7 @@ def test_a_host_without_any_result_has_failed() -> None:
     assert not results.heard
     results.on_event(event("runner_on_ok", "n1", "first"))
     results.on_event(end("n1"))
-    assert (results.of("n1").failure, results.of("n2").failure) == ("", NO_RESULT)
+    assert (results.result_for("n1").failure, results.result_for("n2").failure) == ("", NO_RESULT)
     assert results.heard
 
 
@@ -113,16 +113,16 @@ def test_a_failure_whose_event_was_lost_is_no_success() -> None:
     results = _Results(None)
     results.on_event(event("runner_on_ok", "n1", "first", changed=True))
     results.on_event(end("n2", failed=("n1",)))
-    assert results.of("n1").failure == NO_RESULT
-    assert results.of("n1").changed
+    assert results.result_for("n1").failure == NO_RESULT
+    assert results.result_for("n1").changed
 
 
 def test_without_the_last_event_only_failures_count() -> None:
     results = _Results(None)
     results.on_event(event("runner_on_ok", "n1", "first"))
     results.on_event(event("runner_on_failed", "n2", "first", msg="no room"))
-    assert results.of("n1").failure == NO_RESULT
-    assert results.of("n2").failure == "first: no room"
+    assert results.result_for("n1").failure == NO_RESULT
+    assert results.result_for("n2").failure == "first: no room"
 
 
 def test_a_failure_that_the_playbook_ignores_is_none() -> None:
@@ -130,13 +130,13 @@ def test_a_failure_that_the_playbook_ignores_is_none() -> None:
     results.on_event(event("runner_on_ok", "n1", "first"))
     results.on_event(event("runner_on_failed", "n1", "second", msg="never mind", ignore_errors=True))
     results.on_event(end("n1"))
-    assert results.of("n1").failure == ""
+    assert results.result_for("n1").failure == ""
 
 
 def test_a_failure_without_a_message_is_reported_with_its_result() -> None:
     results = _Results(None)
     results.on_event(event("runner_on_failed", "n1", "first", rc=137))
-    assert results.of("n1").failure == 'first: {"rc": 137}'
+    assert results.result_for("n1").failure == 'first: {"rc": 137}'
 
 
 @pytest.mark.parametrize(
