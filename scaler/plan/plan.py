@@ -281,6 +281,11 @@ class Plan(AnyPlan):
         return "rebooted" if self.reboot else self.kind.result
 
     @property
+    def is_rolling(self) -> bool:
+        """Return whether the hosts go out of service in turn, each to be finished before the next batch begins."""
+        return bool(self.reboot or (self.drain and self.kind.effect == "maintenance"))
+
+    @property
     def named_hosts(self) -> set[str]:
         """Return the names of the plan's hosts and candidates."""
         return {*(host.name for host in self.hosts), *self.candidates}

@@ -87,9 +87,9 @@ def prepare(
         {host.name: history.merge_steps(earlier(host.name), own.get(host.name, ())) for host in intended.hosts}
         for earlier, own in ((before.begun, run.begun), (before.completed, run.completed))
     )
-    # A host whose reboot is complete has nothing to roll back.
+    # A host that is back in service has nothing to roll back.
     hosts = [
-        host for host in intended.hosts if begun[host.name] and not (intended.reboot and host.name in run.finished)
+        host for host in intended.hosts if begun[host.name] and not (intended.is_rolling and host.name in run.finished)
     ]
     keeps = {name: why for name in begun if (why := commit_reason(intended, begun[name], completed[name]))}
     keeps |= {

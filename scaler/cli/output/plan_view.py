@@ -53,7 +53,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         return
     _print(_notes(plan), "yellow")
     _section("Inherited labels and taints:", _inherited(plan, verbose=verbose))
-    _print(_steps(plan, cluster) if verbose else _reboot_order(plan) if reboots else _phases(plan))
+    summary = _host_order if isinstance(plan, Plan) and plan.is_rolling else _phases
+    _print(_steps(plan, cluster) if verbose else summary(plan))
     _section("Preparation, which is not rolled back:", _preparations(plan, verbose=verbose))
     _print([f"Command: {reboots.command}"] if reboots and reboots.command else [])
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
@@ -125,7 +126,11 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
                 after = before - leaving | joining
                 yield f"{'etcd members' if name == 'etcd' else name} {len(before)} {arrow} {len(after)}"
         else:
-            yield f"{_count(len(plan.hosts), 'host')} rebooted" if plan.reboot else "no host joins or leaves"
+            yield (
+                f"{_count(len(plan.hosts), 'host')} {plan.result or 'changed'}"
+                if plan.is_rolling
+                else "no host joins or leaves"
+            )
 
 
 def _pool_result(plan: PoolPlan, arrow: str) -> Iterator[str]:
@@ -242,7 +247,7 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
         yield f"{number:3}. {phase}{only}{serial}: {', '.join(words)}"
 
 
-def _reboot_order(plan: AnyPlan) -> Iterator[str]:
+def _host_order(plan: AnyPlan) -> Iterator[str]:
     """Yield a line for the hosts that follow each other with the same steps, and in batches of the same size."""
     words, size = {host.name: list[str]() for host in plan.hosts}, dict[str, int]()
     for spec in plan.steps:

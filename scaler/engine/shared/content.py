@@ -16,7 +16,7 @@ from scaler.gateways.kube.journals import RUN_NAME, Moment
 from scaler.model.pools import Operation
 from scaler.model.redaction import redact, secrets_in
 from scaler.plan.catalog.changes import find_change
-from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS
+from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -63,11 +63,11 @@ def _declared(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  #
     """
     if isinstance(value, list):
         return [_declared(item, path) for item in value]
-    if isinstance(value, dict) and f"{path}.*" in SHARED_KEYS:
+    if isinstance(value, dict) and path in SHARED_MAPPINGS:
         return {name: _declared(item, f"{path}.*") for name, item in value.items()}
-    if not isinstance(value, dict) or path not in SHARED_KEYS:
+    if not isinstance(value, dict):
         return value
-    shared, local = {*SHARED_KEYS[path], *more_keys}, LOCAL_KEYS.get(path, ())
+    shared, local = {*SHARED_KEYS.get(path, ()), *more_keys}, LOCAL_KEYS.get(path, ())
     return {
         key: _declared(item, f"{path}.{key}") if key in shared or not item else NOT_SHARED
         for key, item in value.items()

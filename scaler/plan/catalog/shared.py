@@ -1,6 +1,6 @@
 """The keys of plans and facts that are stored in the cluster, and accepted from there.
 
-Both tables have the keys of a JSON object by the object's path; * stands for any name. The value
+Two tables have the keys of a JSON object by the object's path; * stands for any name. The value
 of a key that is in neither table is replaced by a placeholder, like the command of a reboot. Share no secret, and no
 command or path that scaler would use: anyone who may write Secrets can edit a shared journal.
 """
@@ -141,6 +141,29 @@ SHARED_KEYS = {
     },
     "fact.operation": _OPERATION,
     "fact.operation.troubles": {"what", "code", "message"},
+}
+# The objects whose keys are names, for example of hosts or labels.
+SHARED_MAPPINGS = {
+    "plan.steps.preparations",
+    "plan.seen",
+    "plan.candidates",
+    "plan.sizing.passed_over",
+    "plan.sizing.chosen",
+    "plan.marks",
+    "plan.marks.*.labels",
+    "plan.marks.*.annotations",
+    "plan.reboot.boot_ids",
+    "plan.renewal.restarts",
+    "plan.renewal.away",
+    "plan.wants.there",
+    "plan.wants.sizes",
+    "plan.wants.machines",
+    "plan.wants.begun.more",
+    "plan.wants.growth.sizes",
+    "plan.wants.growth.lifted",
+    "fact.tokens",
+    "fact.there",
+    "fact.operation.more",
 }
 # These keys are left out: a run that resumes another reads them again, from the inventory and the cluster.
 LOCAL_KEYS = {

@@ -6,6 +6,7 @@ import ast
 import importlib
 import json
 import re
+from datetime import UTC, datetime
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, get_args, get_origin
@@ -15,19 +16,22 @@ from pydantic import BaseModel
 
 import scaler
 from scaler import steps
+from scaler.cli.output import plan_view
 from scaler.engine import history
+from scaler.engine.events import Event
 from scaler.engine.shared.content import NOT_SHARED, Filter
 from scaler.jobs.actions import Action
 from scaler.jobs.cronjob import rbac
 from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
-from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS
+from scaler.plan.catalog.shared import LOCAL_KEYS, SHARED_KEYS, SHARED_MAPPINGS
 from scaler.plan.catalog.steps import STEPS, Right, Tag
-from scaler.plan.plan import Plan
+from scaler.plan.plan import Drain, Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes import together
 from scripts.reference import examples
 from tests.declared_plans import undeclared_parts
 from tests.fakes import context
+from tests.unit.examples import cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -62,9 +66,10 @@ def test_the_catalog_has_each_change_that_a_recipe_names() -> None:
     assert {"add-node", "pool-delete"} < named <= CHANGE_NAMES
 
 
-def test_the_example_plan_of_each_recipe_is_declared() -> None:
+def test_each_resumable_change_has_an_example_plan_that_is_declared() -> None:
     plans = [*examples.host_plans().values(), *examples.pool_plans().values()]
     assert [part for plan in plans for part in undeclared_parts(plan)] == []
+    assert {plan.kind.replan for plan in plans} == {change.replan for change in CHANGES} - {None}
 
 
 def test_each_change_is_complete() -> None:
@@ -116,6 +121,8 @@ def stored_keys(annotation: Any, path: str) -> Iterator[str]:
                 yield f"{path}.{key}"
                 if key not in LOCAL_KEYS.get(path, ()):
                     yield from stored_keys(field.annotation, f"{path}.{key}")
+    if get_origin(annotation) is dict:
+        yield f"{path}.*"
     for inner in get_args(annotation):
         yield from stored_keys(inner, f"{path}.*" if get_origin(annotation) is dict else path)
 
@@ -126,6 +133,7 @@ def test_each_key_of_a_plan_is_either_shared_or_local() -> None:
         for table in (SHARED_KEYS, LOCAL_KEYS)
     )
     shared |= {f"plan.{key}" for change in CHANGES for key in change.fields}
+    shared |= {f"{path}.*" for path in SHARED_MAPPINGS if path.startswith("plan")}
     assert not shared & local
     # Other machines must know that a reboot has a command, so it gets the placeholder.
     assert {*stored_keys(Plan, "plan"), *stored_keys(PoolPlan, "plan")} == {*shared, *local, "plan.reboot.command"}
@@ -143,3 +151,19 @@ def test_a_plan_with_a_step_or_a_field_of_another_change_is_found() -> None:
     wrong = {"change": "reboot", "adds_to": "", "steps": together(["n1"], "member_removed"), "to_standby": True}
     plan = context.plan(context.hosts("n1")).model_copy(update=wrong)
     assert undeclared_parts(plan) == {"member_removed of reboot", "to_standby of reboot"}
+
+
+def test_an_undeclared_object_inside_a_shared_key_loses_its_values() -> None:
+    event = Event(kind="step-fact", at=datetime.now(UTC), run="r", data={"host": {"password": "hunter2"}})
+    assert json.loads(Filter().line(event))["data"] == {"host": {"password": NOT_SHARED}}
+
+
+def test_a_new_rolling_change_gets_its_text_from_the_catalog(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setitem(HOST_CHANGES, "patch", HOST_CHANGES["reboot"]._replace(result="patched"))
+    hosts, names = tuple(context.hosts("n1", "n2")), ("nodes_cordoned_for_reboot", "nodes_drained", "nodes_uncordoned")
+    specs = tuple(spec for host in hosts for spec in together([host.name], *names))
+    plan_view.show(Plan(change="patch", cluster="prod", hosts=hosts, steps=specs, adds_to="", drain=Drain()), cluster())
+    lines = set(capsys.readouterr().out.splitlines())
+    assert {"Result: 2 hosts patched", "  1. n1, n2, 1 at a time: cordon, drain, uncordon"} <= lines
