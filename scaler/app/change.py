@@ -213,7 +213,10 @@ class Change:
             raise PlanChangedError(
                 f"the plan for cluster {session.name} has the digest {command.digest}, not {command.expect}"
                 f"{'' if proposal.needs_confirmation else ', and has nothing to do'}; nothing was changed",
-                hint=f"review the new plan, then run the same command with --expect {command.digest}",
+                hint="review the new plan and the inventory's changes, "
+                f"then run the same command with --expect {command.digest}"
+                if proposal.needs_confirmation
+                else "check the names in the command, and whether the change is done already: scaler runs list",
             )
 
     def confirm_and_run(

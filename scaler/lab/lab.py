@@ -178,7 +178,6 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
             _remove_if_empty(lab.parent)
         lab.lock.unlink(missing_ok=True)
     _remove_if_empty(RUNTIME)
-    progress(f"lab {name} removed")
 
 
 def _hosts(lab: Lab, known: LabRecord) -> tuple[LabMachine, ...]:

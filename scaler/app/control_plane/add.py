@@ -37,7 +37,7 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     cluster = session.cluster
     must_be_possible(cluster, change)
     addresses.must_be_known(cluster.control_plane.values())
-    progress(f"reading cluster {cluster.name}: masters, load balancers, etcd for {etcd_health.HOLD_SECONDS:g} s")
+    progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members())
     context = session.context_for_planning(change)
     down = {master.name: why for master in cluster.masters if (why := why_not_ready(context, master))}

@@ -67,7 +67,7 @@ def inspect(
     installer.check_local_files(cluster, hosts, becomes, session.clock.now())
     if why := etcd_versions.refusal(cluster.settings.etcd_version):
         raise GuardError(why, hint="upgrade etcd first")
-    progress(f"reading cluster {cluster.name}: masters, load balancers, etcd for {etcd_health.HOLD_SECONDS:g} s")
+    progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     with Threads(3) as pool:
         going = [etcd_health.peer_url(host) for host in lost] if lost else None
         etcd = pool.submit(

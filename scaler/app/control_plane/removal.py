@@ -82,7 +82,7 @@ def inspect(
     remove_master.refuse_the_last(cluster, group, [host.name for host in hosts], joining=bool(joining))
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     remaining = without(session, hosts) if dead else session
-    progress(f"reading cluster {cluster.name}: etcd for {etcd_health.HOLD_SECONDS:g} s, masters, load balancers")
+    progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     with _stable_etcd(remaining, () if joining else hosts, group) as etcd:
         session.stable_at = session.clock.monotonic()
         voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))

@@ -49,6 +49,8 @@ class PreparedRollback(NamedTuple):
     begun: Mapping[str, tuple[str, ...]]
     keeps: Mapping[str, str]
     before: history.EarlierRuns
+    # The plan of the run; for a journal from the cluster, with the hosts and files that the inventory gives it.
+    undone_plan: Plan
 
     @property
     def earlier(self) -> list[str]:
@@ -120,7 +122,7 @@ def prepare(
         rolls_back=run.name,
         warnings=balancer_checks.inspect_for_rollback(context),
     )
-    return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before)
+    return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before, context.plan)
 
 
 def roll_back(session: Session, prepared: PreparedRollback, observers: Iterable[Observer]) -> Outcome:

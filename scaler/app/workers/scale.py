@@ -209,9 +209,7 @@ def combine(plan: Plan, outcome: Outcome, more: Plan, later: Outcome) -> tuple[P
 
 def _refuse(sizing: Sizing, names: list[str], count: int, *, partial: bool) -> None:
     lines = [f"{name}: passed over: {why}" for name, why in sizing.passed_over.items()]
-    what = (
-        f"{sizing.display_name} is to get {count} more workers, and of its hosts on standby {len(names)} can be taken"
-    )
+    what = f"{sizing.display_name} needs {count} more of its hosts on standby, but {len(names)} can be taken"
     listed = f": {', '.join(names)}" if names else ""
     some = "; --partial takes what is there" if names and not partial else ""
     raise PreflightError(

@@ -26,6 +26,9 @@ if TYPE_CHECKING:
     from scaler.plan.plan import AnyPlan, StepSpec
     from scaler.plan.standby import Sizing
 
+# A reviewer must see these options, even if no pod needs them yet.
+_RISKY_OPTIONS = ("force", "delete_emptydir_data", "allow_pending", "keep_cordon", "allow_untested")
+
 
 def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
     """Print ``plan`` to standard output; with ``verbose``, each step in place of the phases, and every host."""
@@ -80,10 +83,9 @@ def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool
     kept = by_host((name, f"host {name} is not changed: {why}") for name, why in prepared.keeps.items())
     _print((f"  {line}" for line in shown(kept, verbose=verbose).splitlines()), "yellow")
     _print((f"warning: {each}" for each in prepared.plan.warnings), "yellow")
-    if isinstance(plan := prepared.run.plan, Plan):
-        changed = {step for undone in hosts for step in undone if has_undo([step])}
-        specs = [spec for spec in plan.steps if spec.step in changed and not spec.has("restarts-api-servers")]
-        _section("Changes on existing hosts that are undone:", _changes(plan, specs, cluster, verbose=verbose))
+    plan, changed = prepared.undone_plan, {step for undone in hosts for step in undone if has_undo([step])}
+    specs = [spec for spec in plan.steps if spec.step in changed and not spec.has("restarts-api-servers")]
+    _section("Changes on existing hosts that are undone:", _changes(plan, specs, cluster, verbose=verbose))
 
 
 def _print(lines: Iterable[str], style: str = "") -> None:
@@ -192,6 +194,9 @@ def _inherited(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
 
 def _notes(plan: AnyPlan) -> Iterator[str]:
     """Yield what is lost or may surprise; unlike lists of hosts, this is never shortened."""
+    allowed = {**(plan.drain.model_dump() if plan.drain else {}), "allow_untested": plan.allow_untested}
+    if options := [f"--{name.replace('_', '-')}" for name in _RISKY_OPTIONS if allowed.get(name)]:
+        yield f"Options: {', '.join(options)}"
     at_risk = [pod for pod in plan.pods if not pod.stays and _is_at_risk(pod)]
     if at_risk:
         yield "Pods that are lost, lose data, or may not start again:"
@@ -204,7 +209,7 @@ def _notes(plan: AnyPlan) -> Iterator[str]:
         yield "note: the cloud chooses which nodes it terminates, and scaler does not drain them"
     if isinstance(plan, Plan) and (built := plan.from_model):
         if built.model.kubelet.serving or built.model.kube_proxy:
-            yield f"note: kubelet serving or kube-proxy certificates expire on {built.expires}: scaler certs renew"
+            yield f"note: not all certificates of new nodes rotate; before {built.expires}, run: scaler certs renew"
         if built.cordoned:
             yield f"note: new nodes stay cordoned, as {built.compared} is"
 
@@ -268,6 +273,8 @@ def _words(plan: AnyPlan, spec: StepSpec) -> str:
     if spec.has("drains") and spec.step not in plan.kind.words:
         evicted = sum(not pod.stays and pod.node not in plan.dead for pod in plan.pods)
         return "delete pods" if dead else f"evict {_count(evicted, 'pod')}" if evicted else "no pods to evict"
+    if spec.has("uncordons-new-node") and isinstance(plan, Plan) and plan.from_model and plan.from_model.cordoned:
+        return ""
     return "" if (dead and spec.has("skips-lost-hosts")) or (spec.has("sets-backends") and _adds_etcd(plan)) else words
 
 

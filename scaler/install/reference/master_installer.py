@@ -303,7 +303,7 @@ def _prepare_node(
         node_source=source.model_copy(update={"cordoned": node.spec.unschedulable}),
         entries=workers.entries_to_add(session, model.with_nodes(former), state, hosts),
         untouched="on other hosts, every line that names no master; the existing members of etcd are never restarted",
-        warnings=() if renews else ("kubelets may not renew their client certificates yet: this run allows it",),
+        warnings=() if renews else ("this run adds the missing RBAC binding that lets kubelets renew certificates",),
     )
 
 

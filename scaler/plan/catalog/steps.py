@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 Tag = Literal[
     # Effects on the step's own hosts.
     "adds-node",
+    "uncordons-new-node",
     "installs-member",
     "ends-membership",  # The host has left the cluster for good, even if a later step fails.
     "adds-to-inventory",
@@ -163,7 +164,11 @@ STEPS = {
         "steps.workers.smoke_tests:RUN_SMOKE_TESTS", "Join the node", "smoke test", {"smoke-tests"}
     ),
     "nodes_opened": StepEntry(
-        "steps.drain.cordon:UNCORDON_NODES", "Join the node", "uncordon", completes_join={"workers"}
+        "steps.drain.cordon:UNCORDON_NODES",
+        "Join the node",
+        "uncordon",
+        {"uncordons-new-node"},
+        completes_join={"workers"},
     ),
     "etcd_clients_updated": StepEntry(
         "steps.etcd.clients:UPDATE_ETCD_CLIENTS",

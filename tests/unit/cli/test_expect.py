@@ -204,7 +204,15 @@ def test_a_digest_is_no_confirmation_and_does_not_match_once_nothing_is_left() -
     reviewed = digest("add-node w6")
     assert run_json("add-node", "w6", "--expect", reviewed)["error"]["message"] == naming("--yes")
     change("add-node", "w6")
-    assert refusal("add-node w6", reviewed)["plan"]["steps"] == []
+    refused = refusal("add-node w6", reviewed)
+    assert (refused["plan"]["steps"], "--expect" in refused["hint"]) == ([], False)
+
+
+@pytest.mark.usefixtures("fleet")
+@pytest.mark.parametrize("option", ["--force", "--delete-emptydir-data", "--allow-pending", "--allow-untested"])
+def test_the_plan_shows_a_risky_option_that_no_pod_needs(option: str) -> None:
+    assert "Options:" not in invoke_cli("replace-node", "w1", "--plan").stdout
+    assert f"Options: {option}\n" in invoke_cli("replace-node", "w1", option, "--plan").stdout
 
 
 @pytest.mark.usefixtures("fleet")

@@ -172,6 +172,9 @@ def test_a_worker_of_an_adopted_cluster_has_the_expiry_of_its_certificates(shown
     assert "2027-12-25" in line_with(output, "note:")
     assert line_with(output, "m1:") == "  m1: add n3 to /etc/hosts"
     assert steps.find("nodes_opened").title in line_with(output, "Rollback:")
+    cordoned = FromModel.model_construct(model=model, expires=date(2027, 12, 25), cordoned=True)
+    assert ", uncordon" in output
+    assert ", uncordon" not in shown(plan.model_copy(update={"from_model": cordoned}), cluster())
 
 
 def test_init_changes_no_existing_host_and_is_not_rolled_back(shown: Show) -> None:

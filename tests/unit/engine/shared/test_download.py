@@ -14,10 +14,13 @@ from scaler.engine.shared import content
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.kube import journals
+from scaler.install.workers import TemplateWorkers
+from scaler.plan.plan import NodeEntries
 from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers, before
 from tests.messages import naming
+from tests.unit.cli.test_add_master import invoke_cli
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -168,6 +171,16 @@ def test_a_change_of_a_later_release_is_refused(machines: Controllers, run: str,
     machines.overwrite(run, replaced(machines.events(run), '"add-node"', '"add-rack"'))
     refused = machines.scaler("runs", verb, run, "--yes", exit_code=InputError.exit_code)["error"]
     assert refused["message"] == naming("add-rack", "cannot be")
+
+
+def test_the_plan_of_a_rollback_shows_the_routes_that_the_shared_journal_lacks(
+    machines: Controllers, run: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    events = replaced(machines.events(run), "credentials_issued", "entries_added")
+    events[0]["data"]["entries"] = {"names_on": ["m1"]}
+    machines.overwrite(run, events)
+    monkeypatch.setattr(TemplateWorkers, "entries_to_remove", lambda *_: NodeEntries(routes_on=("w1",), file="/routes"))
+    assert naming("w1", "n1", "/routes") in invoke_cli("runs", "rollback", run, "--plan").stdout.splitlines()
 
 
 def test_the_own_journal_counts_unless_it_is_behind_the_shared_one(machines: Controllers, run: str) -> None:
