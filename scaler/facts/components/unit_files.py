@@ -148,7 +148,7 @@ def _value_of(variables: Mapping[str, Word], name: str) -> str:
 
 
 def program(words: Sequence[Word]) -> tuple[str, tuple[Word, ...]]:
-    """Return the program's path and its arguments; for ``sh -c``, those of the program that the shell starts."""
+    """Return the program's path and its arguments; for ``sh -c``, use the program that the shell starts."""
     if not words:
         return "", ()
     path, rest = words[0].text, tuple(words[1:])

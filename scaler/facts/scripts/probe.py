@@ -131,7 +131,7 @@ def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
 
 
 def links() -> List[Json]:
-    """Return every interface with its MTU and addresses, except those of pods."""
+    """Return every interface with its MTU and addresses, except the pods' interfaces."""
     # The ip of CentOS 7 has no JSON output.
     addresses = re.findall(r"(?m)^(\d+): \S+\s+inet6? ([^/\s]+)(?: peer [^/\s]+)?(/\d+)", output("ip", "-o", "addr"))
     pods = ("cni", "veth", "kube-", "cali", "lxc")
