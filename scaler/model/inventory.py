@@ -228,6 +228,7 @@ class Settings(WrittenValue):
     control_plane_may_differ: tuple[str, ...] = ()
     loadbalancer_command: tuple[str, ...] = ()
     vip: Address | None = None
+    masters_are_loadbalancers: bool = False
     vrrp_router_id: int = Field(default=117, ge=1, le=255)
     local_api_port: Port = 6443
     local_balancer_on_masters: bool = True

@@ -14,6 +14,7 @@ from pathlib import Path
 from pydantic import BaseModel, SecretStr
 
 from scaler.model import certificates, clouds, inventory, node_marks, pools, power, redaction, worker_model
+from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import AnyPlan, FromModel, Plan
 from scaler.plan.standby import Sizing
 
@@ -25,6 +26,7 @@ IGNORED: dict[type[BaseModel], set[str]] = {
     node_marks.Marks: {"annotations"},
     FromModel: {"expires", "compared", "images"},
     certificates.Renewal: {"left", "away"},
+    EndpointChange: {"away", "local_files"},
     pools.Operation: {"started", "request", "troubles"},
     # The fingerprint identifies a certificate; its place can be a path of this machine.
     certificates.DueCertificate: {"what", "new_ends", "reason"},

@@ -18,6 +18,7 @@ from scaler.plan.candidates import Candidates, Effect
 from scaler.plan.catalog.changes import ChangeEntry, find_change
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.endpoint import EndpointMove
+from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.pods import Leaving
 from scaler.plan.standby import Sizing
 
@@ -268,6 +269,7 @@ class Plan(AnyPlan):
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
+    endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
     # The hosts that later runs of the same command may change.

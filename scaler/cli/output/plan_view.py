@@ -6,7 +6,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler import steps
-from scaler.cli.output import certs_view, replacement_view
+from scaler.cli.output import certs_view, endpoint_view, replacement_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
@@ -116,6 +116,8 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
         joining = {host.name for host in plan.hosts} - leaving
         if plan.creates_cluster:
             yield f"masters 0 {arrow} 1, etcd members 0 {arrow} 1"
+        elif plan.endpoint:
+            yield "API endpoint " + f" {arrow} ".join(dict.fromkeys((plan.endpoint.old, plan.endpoint.new)))
         elif plan.sizing:
             pool = f" of pool {plan.sizing.pool}" if plan.sizing.pool else ""
             yield f"workers{pool} {plan.sizing.before} {arrow} {plan.sizing.before + len(joining) - len(leaving)}"
@@ -296,7 +298,11 @@ def _changes(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster, *, verbose
 def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[tuple[Sequence[str], str]]:
     """Return each change of existing hosts, after the names of these hosts."""
     part = plan.model_copy(update={"steps": tuple(specs)})
-    changes = (*_control_plane_changes(part, cluster), *_node_changes(part, cluster))
+    changes = (
+        *_control_plane_changes(part, cluster),
+        *_node_changes(part, cluster),
+        *endpoint_view.changes(part, cluster),
+    )
     return [(names, change) for names, change in changes if names]
 
 

@@ -62,6 +62,7 @@ SHARED_KEYS = {
     "plan.marks.*.taints": {"key", "value", "effect"},
     "plan.entries": {"names_on"},
     "plan.endpoint_moves": {"setting", "master", "old", "new"},
+    "plan.endpoint": {"old", "new", "is_vip", "balancers", "on_masters", "runtime_restarts"},
     "plan.reboot": {"command_timeout", "boot_timeout", "max_unavailable", "boot_ids", "by_power"},
     "plan.renewal": {"due", "restarts", "left", "away", "runtime_restarts"},
     "plan.renewal.due": _CERTIFICATE,
@@ -115,6 +116,8 @@ SHARED_KEYS = {
         "tokens",
         "powered_on",
         "boot_id",
+        "moved_hosts",
+        "endpoint_confirmed",
         "hook",
         "action",
         "status",
@@ -168,6 +171,7 @@ SHARED_MAPPINGS = {
 # These keys are left out: a run that resumes another reads them again, from the inventory and the cluster.
 LOCAL_KEYS = {
     "plan": {"pods", "from_model", "from_master", "balancer_files", "follows"},
+    "plan.endpoint": {"away", "kubeconfigs", "restarts", "objects", "workloads", "local_files"},
     "plan.hosts": {"variables"},
     "plan.hosts.connection": {"user", "port", "key", "jump", "jump_user", "python"},
     "plan.seen.*": {"credentials"},

@@ -22,6 +22,9 @@ Tag = Literal[
     "powers-off",
     "fences",
     "replaces-expired",  # A rollback would restore expired certificates.
+    "adds-certificate-name",
+    "serves-endpoint",
+    "moves-kubeconfigs",
     # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
     "sets-backends",
     "disables-backend",
@@ -70,7 +73,7 @@ class StepEntry(NamedTuple):
 
 
 # The phases that change one host at a time.
-SERIAL_PHASES = {"Join etcd", "Leave etcd"}
+SERIAL_PHASES = {"Join etcd", "Leave etcd", "Certificates"}
 STEPS = {
     "pki_made": StepEntry("steps.cluster.pki:CREATE_PKI", "Create", "CAs and keys"),
     "etcd_installed": StepEntry("steps.cluster.first_hosts:INSTALL_ETCD", "Create", "etcd"),
@@ -218,6 +221,27 @@ STEPS = {
     ),
     "renewal_verified": StepEntry("steps.certs.verify:VERIFY_RENEWAL", "Renew", "Verify: start a pod, read its logs"),
     "previous_certs_deleted": StepEntry("steps.certs.renew:DELETE_PREVIOUS", "Renew", ""),
+    "endpoint_name_added": StepEntry(
+        "steps.endpoint.certificates:ADD_NAME", "Certificates", "add the new name", {"adds-certificate-name"}
+    ),
+    "endpoint_balancers_installed": StepEntry(
+        "steps.endpoint.balancers:SET_UP_BALANCERS", "Load balancers", "configure, start", {"serves-endpoint"}
+    ),
+    "endpoint_answers": StepEntry(
+        "steps.endpoint.verify:WAIT_FOR_ENDPOINT", "Test", "use the new endpoint from this machine"
+    ),
+    "kubeconfigs_moved": StepEntry(
+        "steps.endpoint.kubeconfigs:MOVE_KUBECONFIGS",
+        "Move hosts",
+        "one first, then batches: test the connection, change kubeconfigs, restart, verify",
+        {"moves-kubeconfigs"},
+    ),
+    "endpoint_confirmed": StepEntry("steps.endpoint.verify:CONFIRM_ENDPOINT", "Finish", "confirm the endpoint"),
+    "endpoint_objects_moved": StepEntry(
+        "steps.endpoint.objects:MOVE_OBJECTS", "Finish", "update objects in the cluster"
+    ),
+    "endpoint_written": StepEntry("steps.endpoint.local_files:WRITE_ENDPOINT", "Finish", "write this machine's files"),
+    "endpoint_finished": StepEntry("steps.endpoint.finish:FINISH_MOVE", "Finish", "list what is left"),
     "nodes_cordoned": StepEntry("steps.drain.cordon:CORDON_NODES", "Cordon", "stop scheduling pods"),
     "nodes_drained": StepEntry(
         "steps.drain.drain_nodes:DRAIN_NODES",

@@ -1,0 +1,1 @@
+"""Plan the move of a cluster to another API endpoint."""

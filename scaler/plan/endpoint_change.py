@@ -1,0 +1,64 @@
+"""The part of a plan that moves the whole cluster to another API endpoint."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pydantic import Field
+
+from scaler.model.base import Value
+from scaler.model.endpoints import split_host_port
+from scaler.model.names import Endpoint, NodeName
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.model.inventory import Cluster, Host
+
+
+class EndpointChange(Value):
+    """The move from the ``old`` endpoint to the ``new`` one; both are equal if only late hosts are moved."""
+
+    old: Endpoint
+    new: Endpoint
+    is_vip: bool = False
+    # The whole group loadbalancers after the change.
+    balancers: tuple[NodeName, ...] = ()
+    # Later masters become load balancers too.
+    on_masters: bool = False
+    # The hosts whose container runtime may restart with a component.
+    runtime_restarts: tuple[NodeName, ...] = ()
+    # The hosts that could not be read, with the reason.
+    away: dict[NodeName, str] = Field(default={})
+    # By host: the kubeconfigs that change, and the services that restart.
+    kubeconfigs: dict[NodeName, tuple[str, ...]] = Field(default={})
+    restarts: dict[NodeName, tuple[str, ...]] = Field(default={})
+    # As KIND NAMESPACE/NAME: the objects that change, and the workloads whose pods restart.
+    objects: tuple[str, ...] = ()
+    workloads: tuple[str, ...] = ()
+    # The files that change on this machine.
+    local_files: tuple[str, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """Return the host name or address of the new endpoint."""
+        return split_host_port(self.new)[0]
+
+    @property
+    def command(self) -> str:
+        """Return the command that moves late hosts."""
+        balancers = "" if self.on_masters or not self.balancers else f" --loadbalancers {','.join(self.balancers)}"
+        return "scaler set-endpoint" + (f" --vip {self.name}{balancers}" if self.is_vip else f" --address {self.new}")
+
+    def applied_to(self, cluster: Cluster, new_hosts: Iterable[Host] = ()) -> Cluster:
+        """Return ``cluster`` with the settings and the load balancers that it has after the change."""
+        known = {host.name: host for host in new_hosts} | cluster.hosts()
+        variables = {
+            "api_endpoint": self.new,
+            "vip": self.name if self.is_vip else None,
+            "masters_are_loadbalancers": self.on_masters,
+        }
+        balancers = tuple(known[name] for name in self.balancers if name in known)
+        return cluster.model_copy(
+            update={"settings": cluster.settings.model_copy(update=variables), "loadbalancers": balancers}
+        )

@@ -1,0 +1,1 @@
+"""Steps that move a cluster to another API endpoint."""
