@@ -24,7 +24,8 @@ all:
         m1:
     # Hosts with HAProxy or nginx (see 'loadbalancer') in front of the API servers, and with Keepalived if 'vip' is set.
     # The programs themselves must be installed there. May be empty: api_endpoint is then a master's own address and
-    # port 6443, or a load balancer that scaler does not manage.
+    # port 6443, or a load balancer that scaler does not manage. In a running cluster, change the group with
+    # scaler set-endpoint, add-loadbalancer and remove-loadbalancer.
     loadbalancers:
       hosts:
         lb1:

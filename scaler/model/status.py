@@ -145,6 +145,14 @@ class ApiClient(Value):
     master: str
 
 
+class SinglePoint(Value):
+    """The one ``host`` on which the API endpoint depends, and the next step that makes the endpoint redundant."""
+
+    host: str
+    message: str
+    next: str
+
+
 class WorkloadSnapshot(Value):
     """A Deployment or DaemonSet of kube-system, with its number of ready and of desired pods."""
 
@@ -227,6 +235,9 @@ class Status(AliasedValue):
     api_why: str = ""
     unauthorized: str = ""
     answered_by: str = Field(default="", validation_alias="told_by", serialization_alias="told_by")
+    # HOST:PORT of the API server of that master.
+    answered_at: str = Field(default="", exclude=True)
+    single_point_of_failure: SinglePoint | None = Field(default=None, exclude_if=lambda value: value is None)
     version: str = ""
     cni: str = ""
     uses_node_cidrs: bool = Field(default=True, exclude=True)
@@ -237,6 +248,7 @@ class Status(AliasedValue):
     etcd: EtcdSnapshot = EtcdSnapshot()
     balancers: tuple[BalancerSnapshot, ...] = ()
     balancers_left: int = 0
+    balancer_on_each_node: bool = Field(default=False, exclude=True)
     vip: str = ""
     dns: DnsSnapshot | None = None
     workloads: tuple[WorkloadSnapshot, ...] = ()

@@ -1,14 +1,16 @@
-"""Warn about an API endpoint that depends on one master, and describe the endpoint's move to another master."""
+"""Find the one host on which the API endpoint depends, and describe the endpoint's move to another master."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from scaler import assets
 from scaler.model.base import Value
+from scaler.model.status import SinglePoint
 
 if TYPE_CHECKING:
-    from scaler.model.inventory import Cluster
+    from collections.abc import Collection, Sequence
+
+    from scaler.model.inventory import Cluster, Host
 
 Setting = Literal["admin_kubeconfig", "api_endpoint"]
 
@@ -22,15 +24,55 @@ class EndpointMove(Value):
     new: str
 
 
-def single_master_warnings(cluster: Cluster) -> list[str]:
-    """Return a warning if ``api_endpoint`` is one master's own address, for a cluster with several masters."""
+def find_single_point(
+    cluster: Cluster, addresses: Collection[str] = (), new_masters: Sequence[Host] = ()
+) -> SinglePoint | None:
+    """Return the host without which nodes cannot reach ``api_endpoint``, once ``new_masters`` have joined.
+
+    ``addresses`` are those of the endpoint's DNS name. A load balancer outside the inventory counts as redundant.
+    """
     settings = cluster.settings
-    if settings.vip or settings.balancer_on_each_node:
-        return []
-    return [
-        f"api_endpoint {settings.api_endpoint} is {master.name}'s own address: while {master.name} is down, workers "
-        "and kubectl cannot reach the API, even with several masters. Use a VIP or a load balancer; "
-        f"see {assets.page('reference/load-balancers.md')}"
-        for master in cluster.masters
-        if settings.api_host in {master.name, master.address, master.connection.address}
-    ]
+    if settings.balancer_on_each_node:
+        return None
+    masters = [host.name for host in (*cluster.masters, *new_masters)]
+    joining = new_masters if settings.masters_are_loadbalancers else ()
+    balancers = list(dict.fromkeys(host.name for host in (*cluster.loadbalancers, *joining)))
+    grow = ["add two masters: scaler add-master HOST HOST"] if len(masters) == 1 else []
+    if owner := find_owner((*cluster.masters, *cluster.loadbalancers), settings.api_host, addresses):
+        cause, steps = f"{owner}'s own address", [redundant_endpoint_hint(cluster), *grow]
+    elif settings.vip and len(balancers) == 1:
+        owner = balancers[0]
+        second = next((name for name in masters if name != owner and owner in masters), "HOST")
+        cause, steps = f"a VIP that only {owner} can hold", [f"add a load balancer: scaler add-loadbalancer {second}"]
+        steps = grow if grow and settings.masters_are_loadbalancers else [*steps, *grow]
+    else:
+        return None
+    message = f"api_endpoint {settings.api_endpoint} is {cause}, so {owner} is a single point of failure"
+    return SinglePoint(host=owner, message=message, next="; then ".join(steps))
+
+
+def single_point_warnings(
+    cluster: Cluster, addresses: Collection[str] = (), new_masters: Sequence[Host] = ()
+) -> list[str]:
+    """Return the result of ``find_single_point`` as a warning with its next step."""
+    found = find_single_point(cluster, addresses, new_masters)
+    return [f"{found.message}; {found.next}"] if found else []
+
+
+single_master_warnings = single_point_warnings
+
+
+def find_owner(hosts: Sequence[Host], name: str, addresses: Collection[str]) -> str:
+    """Return the host that has the address or DNS name ``name``, or all its ``addresses``; empty if there is none."""
+    return next((h.name for h in hosts if name in h.aliases or (addresses and h.aliases.issuperset(addresses))), "")
+
+
+def redundant_endpoint_hint(cluster: Cluster) -> str:
+    """Return the next step that gives ``cluster`` an endpoint that several hosts serve."""
+    if cluster.settings.loadbalancer in {"external", "local"}:
+        return "move the endpoint to your load balancer: scaler set-endpoint --address HOST:PORT"
+    hint = "move the endpoint to a VIP: scaler set-endpoint --vip ADDRESS"
+    names = [host.name for host in cluster.loadbalancers]
+    if {host.name for host in cluster.masters}.issuperset(names):
+        return hint
+    return f"{hint} --loadbalancers {','.join(names if len(names) > 1 else [*names, 'HOST'])}"

@@ -149,8 +149,7 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
             "expired: scaler certs renew",
         )
     if not status.api:
-        advice = "check that a load balancer runs and that an API server behind it is ready"
-        why, advice = split_remedy(status.api_why, advice)
+        why, advice = split_remedy(status.api_why, _if_endpoint_down(status))
         yield Problem(message=f"the API does not answer through {status.endpoint}: {why}", next=advice)
     for master in status.masters:
         down_host = master.name if master.name in down else ""
@@ -178,6 +177,21 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
             next="finish the upgrade",
             warning=True,
         )
+
+
+def _if_endpoint_down(status: Status) -> str:
+    if not (single := status.single_point_of_failure):
+        return "check that a load balancer runs and that an API server behind it is ready"
+    is_balancer = any(each.name == single.host for each in status.balancers)
+    if not status.answered_by:
+        return f"check that {single.host} is running and that an API server is ready"
+    advice = f"check the {'load balancer' if is_balancer else 'API server'} on {single.host}"
+    if status.answered_by == single.host:
+        return advice
+    if status.vip:
+        return f"{advice}; if {single.host} is lost, give the VIP to another host: scaler add-loadbalancer HOST"
+    command = f"scaler set-endpoint --address {status.answered_at}"
+    return f"{advice}; if {single.host} is lost, move the endpoint to {status.answered_by}: {command}"
 
 
 def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
@@ -394,10 +408,12 @@ def _clients(status: Status) -> Iterator[Problem]:
     for each in status.api_clients:
         same.setdefault((each.component, each.file, each.master), []).append(each.host)
     for (component, file, master), hosts in same.items():
+        advice = f"move it to the endpoint: scaler set-endpoint --address {status.endpoint}"
+        if status.balancer_on_each_node:
+            advice = f"set 'server' in that file as on the other nodes, and restart {component}"
         yield Problem(
             message=f"{component} of {', '.join(hosts)} uses the API server of {master} directly: {file}",
-            next=f"set 'server' in that file as on the other nodes, and restart {component}; "
-            f"otherwise it loses the API when {master} is down",
+            next=f"{advice}; otherwise it loses the API when {master} is down",
             warning=True,
         )
 

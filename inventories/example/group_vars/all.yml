@@ -29,7 +29,7 @@ kubernetes_version: "1.28.15"
 etcd_version: "3.5.9"
 
 # HOST:PORT at which every client reaches the API: the load balancer's. HOST is an IPv4 address or a name that all hosts
-# resolve. Needed. It is in every kubeconfig and certificate, so it never changes in a cluster.
+# resolve. Needed. It is in every kubeconfig and certificate, so change it only with scaler set-endpoint.
 api_endpoint: 192.0.2.10:6443
 
 # The load balancer for the API servers. With haproxy or nginx, it runs on the hosts of group 'loadbalancers' (the
@@ -43,8 +43,12 @@ api_endpoint: 192.0.2.10:6443
 # loadbalancer_command: []
 
 # Address that Keepalived moves between the hosts of 'loadbalancers'; then it is also the HOST of api_endpoint. Without it
-# no Keepalived is set up. Never changes in a cluster.
+# no Keepalived is set up. In a running cluster, change it only with scaler set-endpoint.
 # vip: 192.0.2.10
+
+# Whether scaler add-master makes each new master a load balancer that can hold the VIP. The option --vip without
+# --loadbalancers sets it.
+# masters_are_loadbalancers: false
 
 # Keepalived's virtual router id, 1 to 255: unlike that of any other VRRP on the same network.
 # vrrp_router_id: 117

@@ -18,17 +18,18 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.timeouts import scaled
-from scaler.plan.departure import Departure, direct_clients
+from scaler.model.status import ApiClient
+from scaler.plan.departure import Departure, direct_clients, masters_by_alias, server_name
+from scaler.plan.endpoint import find_owner
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.facts.running import Running
     from scaler.model.api_clients import HostClients
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
-    from scaler.model.status import ApiClient
 
 # Limits the logins of status: pods in the host network can connect a thousand nodes to one master.
 LIMIT = 20
@@ -54,7 +55,19 @@ def find_clients(session: Session, seen: Mapping[str, Running], *, seconds: floa
     more = dict([(host.name, host) for host in nodes if host.name not in seen][:LIMIT])
     results = run_each(more, lambda name: running.inspect(session.ssh, more[name], etcd=False), seconds=seconds)
     every = {**seen, **{name: each for name, each in results.items() if not isinstance(each, ScalerError)}}
-    return [client for name, each in every.items() for client in direct_clients(cluster, name, each.kubeconfigs)]
+    clients = [client for name, each in every.items() for client in direct_clients(cluster, name, each.kubeconfigs)]
+    return [*clients, *_clients_by_dns(cluster, every)]
+
+
+def _clients_by_dns(cluster: Cluster, seen: Mapping[str, Running]) -> Iterator[ApiClient]:
+    """Yield the components that use another master by a name that the inventory lacks, such as a former endpoint."""
+    names = {server_name(server) for each in seen.values() for _, server in each.kubeconfigs.values()}
+    resolved = endpoint.resolve_names(names - {"", "localhost", cluster.settings.api_host, *masters_by_alias(cluster)})
+    owners = {name: find_owner(cluster.masters, name, addresses) for name, addresses in resolved.items()}
+    for host, each in seen.items():
+        for component, (file, server) in each.kubeconfigs.items():
+            if (master := owners.get(server_name(server))) and master != host:
+                yield ApiClient(host=host, component=component, file=file, server=server, master=master)
 
 
 def may_leave(
@@ -128,14 +141,14 @@ def _describe_clients(clients: Sequence[ApiClient]) -> list[str]:
 
 
 def _how_to_move(cluster: Cluster, clients: Sequence[ApiClient]) -> str:
-    """Return the command that changes the components of the first host to the endpoint for hosts of its group."""
+    """Return the command that moves ``clients`` to the endpoint, or those of one host to its local load balancer."""
+    settings = cluster.settings
+    if not settings.balancer_on_each_node:
+        return f"run: scaler set-endpoint --address {settings.api_endpoint}"
     first = clients[0].host
     mine = [each for each in clients if each.host == first]
-    master = any(host.name == first for host in cluster.masters)
-    settings = cluster.settings
-    endpoint = settings.endpoint_for(cluster.hosts()[first], master=master)
-    if settings.balancer_on_each_node and not master:
-        endpoint = f"127.0.0.1:{settings.local_api_port}"
+    master = next((host for host in cluster.masters if host.name == first), None)
+    endpoint = settings.endpoint_for(master, master=True) if master else f"127.0.0.1:{settings.local_api_port}"
     files = " ".join(shlex.quote(each.file) for each in mine)
     units = " ".join(each.component for each in mine)
     others = " (likewise on each of the others)" if len({each.host for each in clients}) > 1 else ""

@@ -5,25 +5,27 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler import assets
 from scaler.drivers.lb import API_SERVER_PORT
 from scaler.engine import history
 from scaler.errors import GuardError, InputError
 from scaler.gateways import dns
 from scaler.gateways.kube import endpoint
+from scaler.gateways.parallel import run_each
 from scaler.model.endpoints import is_loopback
 from scaler.model.names import canonical, is_address
 from scaler.plan.departure import server_name
-from scaler.plan.endpoint import EndpointMove
+from scaler.plan.endpoint import EndpointMove, redundant_endpoint_hint
 from scaler.plan.plan import Plan
 from scaler.steps.control_plane.move_endpoint import failure_at, with_endpoint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint import Setting
+
+_DNS_SECONDS = 2.0
 
 
 def prepare(
@@ -46,7 +48,7 @@ def prepare(
     if "api_endpoint" in masters and (not settings.balancer_on_each_node or settings.api_port != API_SERVER_PORT):
         # Nodes use this endpoint. If its master is lost, they have no API whatever scaler does.
         if not dead:
-            raise _not_movable(cluster, masters["api_endpoint"])
+            raise _not_movable(cluster, masters["api_endpoint"], leaving)
         del masters["api_endpoint"]
     if not masters:
         return earlier
@@ -90,7 +92,7 @@ def warnings(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[Endpoint
         return [f"copies of this inventory and exported kubeconfigs still name {moved.old}: write {moved.new} there"]
     settings = cluster.settings
     if master := _master_at(cluster, settings.api_endpoint, leaving):
-        error = _not_movable(cluster, master)
+        error = _not_movable(cluster, master, leaving)
         return [f"api_endpoint {settings.api_endpoint} is lost with {master}: {error.hint}"]
     addresses = addresses_of(settings.api_host)
     return [
@@ -106,6 +108,12 @@ def addresses_of(name: str) -> set[str]:
     with suppress(InputError):
         return {name} if is_address(name) else set(dns.lookup(name))
     return set()
+
+
+def resolve_names(names: Iterable[str]) -> dict[str, set[str]]:
+    """Return the addresses of each name that resolves quickly: a warning is not worth the wait for a slow resolver."""
+    results = run_each(names, addresses_of, seconds=_DNS_SECONDS)
+    return {name: found for name, found in results.items() if isinstance(found, set)}
 
 
 def _after(cluster: Cluster, moves: Sequence[EndpointMove]) -> Cluster:
@@ -149,11 +157,12 @@ def _failures(session: Session, servers: Sequence[str]) -> Mapping[str, str]:
     return found
 
 
-def _not_movable(cluster: Cluster, master: str) -> GuardError:
+def _not_movable(cluster: Cluster, master: str, leaving: Sequence[Host]) -> GuardError:
+    staying = [cluster.settings.endpoint_for(host, master=True) for host in cluster.masters if host not in leaving]
+    direct = f"; or to a master that stays: scaler set-endpoint --address {staying[0]}" if staying else ""
     return GuardError(
         f"api_endpoint {cluster.settings.api_endpoint} is {master}'s own: the API would be unreachable",
-        hint="point api_endpoint, and who uses it, at a load balancer, a VIP or a master that stays; see "
-        f"{assets.page('reference/load-balancers.md')}",
+        hint=f"{redundant_endpoint_hint(cluster)}{direct}",
     )
 
 

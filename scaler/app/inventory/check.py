@@ -15,7 +15,7 @@ from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.parallel import catch_error
 from scaler.model.summaries import host_list
-from scaler.plan.endpoint import single_master_warnings
+from scaler.plan.endpoint import find_single_point
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -63,9 +63,7 @@ def check(name: str, more: Callable[[Cluster | CloudCluster], tuple[list[InputEr
     other_mistakes, other_warnings = more(cluster)
     of_settings = (*found.mistakes, *networks.mistakes(cluster))
     mistakes = (*of_settings, *_errors(_checks(cluster)), *other_mistakes)
-    # Before init, hosts on standby may be meant as masters, and the endpoint can still change.
-    several = len(cluster.masters) > 1 or (cluster.standby and not cluster.settings.admin_kubeconfig.exists())
-    warnings = (*found.warnings, *(single_master_warnings(cluster) if several else ()), *other_warnings)
+    warnings = (*found.warnings, *_endpoint_warnings(cluster), *other_warnings)
     if not of_settings:
         warnings += tuple(networks.warnings(cluster))
     return Checked(cluster, mistakes, () if mistakes else tuple(_todo(cluster)), warnings, found.ignored)
@@ -80,6 +78,18 @@ def inspect(name: str) -> inventory.Inspected:
     return found._replace(
         mistakes=_errors([partial(cni.driver_for, settings.cni), partial(lb.driver_for, settings.loadbalancer)])
     )
+
+
+def _endpoint_warnings(cluster: Cluster) -> list[str]:
+    """Return a warning if the endpoint depends on one of several masters."""
+    single = find_single_point(cluster)
+    if not single or all(host.name != single.host for host in cluster.masters):
+        return []
+    if len(cluster.masters) > 1:
+        return [f"{single.message}; {single.next}"]
+    # Before init, hosts on standby may be meant as masters.
+    may_grow = cluster.standby and not cluster.settings.vip and not cluster.settings.admin_kubeconfig.exists()
+    return [f"{single.message}; after init, {single.next}"] if may_grow else []
 
 
 def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:

@@ -22,7 +22,7 @@ from scaler.gateways.local.places import roots
 from scaler.model.endpoints import join_host_port
 from scaler.model.inventory import Settings
 from scaler.model.names import canonical, is_address
-from scaler.plan.endpoint import single_master_warnings
+from scaler.plan.endpoint import find_single_point
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -70,6 +70,8 @@ def of_new_cluster(
     if not masters:
         raise InputError("a cluster needs at least one master", hint="like --masters m1=192.0.2.11")
     others = (*masters[1:], *etcd[1:], *given.get("workers", {}).items(), *given.get("standby", {}).items())
+    if variables.get("vip") and not given.get("loadbalancers"):
+        variables = {**variables, "masters_are_loadbalancers": True}
     groups = {
         "masters": dict(masters[:1]),
         "etcd": dict(etcd[:1] or masters[:1]),
@@ -120,12 +122,11 @@ def next_steps(draft: Draft, given: Mapping[str, Mapping[str, str]], name: str) 
 def warnings(cluster: Cluster, draft: Draft, given: Mapping[str, Mapping[str, str]]) -> list[str]:
     """Return the warnings about the inventory that was written from ``draft``."""
     found = [f"{host.name}: {host.unresolved}" for host in cluster.hosts().values() if host.unresolved]
-    if len(given.get("masters") or draft.groups["masters"]) > 1 and (single := single_master_warnings(cluster)):
-        again = "api_endpoint cannot change after init: delete this inventory, and add --vip or --loadbalancers"
-        found += [*single, *([] if draft.kubeconfig else [again])]
-    balancers = cluster.loadbalancers
-    if len(balancers) > 1 and cluster.settings.api_host in {balancers[0].address, balancers[0].connection.address}:
-        found.append(f"api_endpoint is {balancers[0].name}'s address: without a vip, no other load balancer is used")
+    several = len(given.get("masters") or draft.groups["masters"]) > 1 or len(cluster.loadbalancers) > 1
+    if several and (single := find_single_point(cluster)):
+        option = "a second load balancer" if cluster.settings.vip else "--vip"
+        before_init = "" if draft.kubeconfig else f"write the inventory again with {option}; or, after init, "
+        found.append(f"{single.message}; {before_init}{single.next}")
     return found
 
 

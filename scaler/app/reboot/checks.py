@@ -11,6 +11,7 @@ from scaler.facts import boot
 from scaler.gateways.ssh import is_away, on_each
 from scaler.model.summaries import by_host
 from scaler.plan import quorum
+from scaler.plan.endpoint import find_single_point
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import reboot
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -118,7 +119,9 @@ def _never(
     settings, members = cluster.settings, len(cluster.etcd)
     masters, etcd, balancers = ({h.name for h in g} for g in (cluster.masters, cluster.etcd, cluster.loadbalancers))
     endpoint = set() if settings.balancer_on_each_node else {settings.api_host, *addresses_of(settings.api_host)}
+    single = find_single_point(cluster, endpoint - {settings.api_host})
     for host in hosts:
+        advice = f" ({single.next})" if single and single.host == host.name else ""
         if getattr(boots[host.name], "runs_scaler", False):
             yield host.name, "this command runs on it; use another machine"
         elif masters == {host.name}:
@@ -126,9 +129,9 @@ def _never(
         elif host.name in etcd and not quorum.tolerance(members):
             yield host.name, f"etcd has {members} members and needs {quorum.quorum(members)}, so quorum would be lost"
         elif host.name in balancers and not (shares_vip(cluster, host) and len(balancers) > 1):
-            yield host.name, "no other load balancer takes over its address, so its clients would lose the API"
+            yield host.name, f"no other load balancer takes over its address, so its clients would lose the API{advice}"
         elif endpoint & host.aliases:
-            yield host.name, f"api_endpoint {settings.api_endpoint} is on it, so the nodes would lose the API"
+            yield host.name, f"api_endpoint {settings.api_endpoint} is on it, so the nodes would lose the API{advice}"
 
 
 def is_reboot_with(run: Run, command: str) -> bool:

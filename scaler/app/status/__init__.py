@@ -9,6 +9,7 @@ from cryptography import x509
 
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
+from scaler.app.control_plane.endpoint import resolve_names
 from scaler.app.leaving_hosts import is_silent
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
@@ -33,6 +34,7 @@ from scaler.model.status import (
 )
 from scaler.pki import bundles
 from scaler.plan import membership
+from scaler.plan.endpoint import find_single_point
 from scaler.plan.health import Problem, group_by_cause
 from scaler.steps.etcd.health import client_url
 
@@ -59,6 +61,7 @@ def collect(session: Session) -> Status:
     snapshots = {name: HostSnapshot() for name in hosts}
     api = status_api.ApiSnapshot(why=timeout_error(SECONDS).message)
     work: dict[str, Callable[[], Any]] = {"api": partial(status_api.inspect, session, api)}
+    work["dns"] = partial(resolve_names, [cluster.settings.api_host])
     for name, host in hosts.items():
         work[f"host {name}"] = partial(status_hosts.inspect, session, host, balancer_on.get(name), snapshots[name])
     for master in cluster.masters:
@@ -153,6 +156,7 @@ def _combine(
     listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
     registered = {node.name for node in nodes or ()}
     table = _membership(cluster, snapshots, balancers, nodes)
+    resolved = {} if isinstance(results["dns"], ScalerError) else results["dns"]
     return Status(
         cluster=cluster.name,
         at=session.clock.now(),
@@ -161,6 +165,8 @@ def _combine(
         api_why=api.why,
         unauthorized=str(settings.admin_kubeconfig) if api.unauthorized else "",
         answered_by=api.answered_by,
+        answered_at=api.answered_by and settings.endpoint_for(cluster.hosts()[api.answered_by], master=True),
+        single_point_of_failure=find_single_point(cluster, resolved.get(settings.api_host, ())),
         version=api.version,
         cni=network.description if network else settings.cni,
         uses_node_cidrs=network.uses_node_cidrs if network else True,
@@ -171,6 +177,7 @@ def _combine(
         etcd=etcd,
         balancers=tuple(balancers),
         balancers_left=left,
+        balancer_on_each_node=settings.balancer_on_each_node,
         vip=settings.vip or "",
         dns=None if system is None else status_api.dns(system, settings.cluster_dns),
         workloads=() if system is None else status_api.workloads(system),

@@ -209,6 +209,10 @@ def _backends(balancer: BalancerSnapshot) -> Text:
 
 
 def _lines(status: Status) -> Iterator[Text]:
+    # An endpoint that is down is among the problems, with another next step.
+    if status.api and (single := status.single_point_of_failure):
+        yield _line("endpoint", single.message, DOUBT)
+        yield _line("", for_cluster(single.next))
     yield _line("network", f"CNI {status.cni}; kube-proxy {_proxy(status)}")
     yield _line("DNS", _dns(status))
     if status.workloads:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 THREE = ("--masters", "192.0.2.11,192.0.2.12,192.0.2.13")
-SINGLE = "api_endpoint 192.0.2.11:6443 is m1's own address: while m1 is down"
+SINGLE = "api_endpoint 192.0.2.11:6443 is m1's own address, so m1 is a single point of failure"
 
 
 @pytest.mark.ansible
@@ -57,6 +57,7 @@ def test_masters_get_a_shared_endpoint(
     assert json.loads(done.stdout)["data"]["warnings"] == []
     cluster = inventory.read(tmp_path / "prod")
     assert (cluster.settings.api_endpoint, [host.name for host in cluster.loadbalancers]) == (endpoint, balancers)
+    assert cluster.settings.masters_are_loadbalancers is (balancers == ["m1", "m2", "m3"])
 
 
 @pytest.mark.ansible

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 KUBELET = "/var/lib/kubelet/kubelet.kubeconfig"
 PROXY = "/etc/kubernetes/kube-proxy.kubeconfig"
+MOVE = "scaler set-endpoint --address 10.0.0.100:6443"
 
 
 @pytest.fixture(autouse=True)
@@ -56,7 +57,16 @@ def test_a_master_that_workers_use_directly_does_not_leave(tmp_path: Path) -> No
         f"kubelet of w1, w2: {KUBELET} has server: https://10.0.0.3:6443, the API server of m3" in caught.value.message
     )
     assert f"kube-proxy of w1, w2: {PROXY}" in caught.value.message
-    command = f"sed -i 's#server: .*#server: https://10.0.0.100:6443#' {KUBELET} {PROXY}"
+    assert MOVE in caught.value.hint
+
+
+def test_with_a_load_balancer_on_each_node_the_hints_name_the_files(tmp_path: Path) -> None:
+    plane = plane_with_clients(tmp_path, loadbalancer="local", balancers=0)
+    (problem,) = [each for each in problems(use_case.collect(plane.session())) if KUBELET in each.message]
+    assert "set-endpoint" not in problem.next
+    with pytest.raises(GuardError) as caught:
+        planned(plane)
+    command = f"sed -i 's#server: .*#server: https://127.0.0.1:6443#' {KUBELET} {PROXY}"
     assert (
         f"on w1 (likewise on each of the others): {command} && systemctl restart kubelet kube-proxy"
         in caught.value.hint
@@ -91,7 +101,7 @@ def test_nodes_that_were_lost_with_a_dead_master_are_a_warning(tmp_path: Path) -
     plane.fakes.kube.objects["Node", "", "w1"]["status"]["conditions"][0]["status"] = "False"
     (warning,) = [line for line in planned(plane, dead=True).warnings if KUBELET in line]
     assert "kubelet of w1: " in warning
-    assert "on w1: sed -i" in warning
+    assert MOVE in warning
 
 
 def test_status_warns_of_nodes_that_depend_on_one_master(tmp_path: Path) -> None:
@@ -100,8 +110,16 @@ def test_status_warns_of_nodes_that_depend_on_one_master(tmp_path: Path) -> None
     assert {(each.host, each.component, each.master) for each in seen.api_clients} == {
         (host, component, "m3") for host in ("w1", "w2") for component in ("kubelet", "kube-proxy")
     }
-    is_warning = {problem.message: problem.warning for problem in problems(seen)}
-    assert is_warning[f"kubelet of w1, w2 uses the API server of m3 directly: {KUBELET}"]
+    by_message = {problem.message: problem for problem in problems(seen)}
+    problem = by_message[f"kubelet of w1, w2 uses the API server of m3 directly: {KUBELET}"]
+    assert (problem.warning, MOVE in problem.next) == (True, True)
+
+
+def test_status_finds_a_dns_name_of_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("scaler.gateways.dns.lookup", {"old.example.net": ["10.0.0.3"]}.__getitem__)
+    plane = plane_with_clients(tmp_path, "https://10.0.0.100:6443")
+    plane.machines["m1"].kubeconfigs = {"kubelet": (KUBELET, "https://old.example.net:6443")}
+    assert [(each.host, each.master) for each in use_case.collect(plane.session()).api_clients] == [("m1", "m3")]
 
 
 def test_a_cluster_whose_endpoint_is_its_master_has_no_finding(tmp_path: Path) -> None:
