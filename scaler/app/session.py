@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Literal
 from scaler.app import addresses, host_checks
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import balancer_checks, balancer_files
+from scaler.app.endpoint import unfinished
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -219,6 +220,7 @@ class Session(Runner):
         """
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
+            unfinished.must_allow(self.cluster, plan)
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
             hooks.check_programs(plan, self.cluster)
             inventory_steps.check_removals(plan, self.cluster)

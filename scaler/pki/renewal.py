@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import threading
 from contextlib import suppress
+from datetime import timedelta
+from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from cryptography import x509
@@ -12,12 +14,13 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from scaler.errors import InputError
+from scaler.model.names import is_address
 from scaler.pki.bundles import has_signed
 from scaler.pki.certificates import BACKDATE, CA_LIFE, LEAF_LIFE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
-    from datetime import datetime, timedelta
+    from datetime import datetime
 
 Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 # RFC 5280 allows 20 bytes with a sign.
@@ -72,6 +75,16 @@ class Signer:
         """Return what replaces ``leaf``: a copy that was renewed recently, or else a new certificate."""
         return self._recent_copy(leaf) or self._sign(leaf, LEAF_LIFE)
 
+    def add_name(self, leaf: x509.Certificate, name: str) -> x509.Certificate:
+        """Return ``leaf`` with one more subject alternative name; its key and its end stay."""
+        wanted = (leaf.subject, leaf.public_key(), _extensions(leaf, name), leaf.not_valid_after_utc, self.issuer(leaf))
+        copies = (
+            each
+            for each in self._leaves
+            if (*_leaf_identity(each), each.not_valid_after_utc, self.issuer(each)) == wanted
+        )
+        return next(copies, None) or self._sign(leaf, timedelta(), name=name)
+
     def planned_end(self, leaf: x509.Certificate) -> datetime:
         """Return the end of the certificate that ``renew`` would return, without signing it."""
         copy = self._recent_copy(leaf)
@@ -99,7 +112,9 @@ class Signer:
                 self._keys[ca] = next((key for key in keys if key.public_key() == ca.public_key()), None)
             return self._keys[ca]
 
-    def _sign(self, old: x509.Certificate, life: timedelta, *, keep_serial: bool = False) -> x509.Certificate:
+    def _sign(
+        self, old: x509.Certificate, life: timedelta, *, keep_serial: bool = False, name: str = ""
+    ) -> x509.Certificate:
         with self._guard:
             if old in self._renewed:
                 return self._renewed[old]
@@ -114,7 +129,7 @@ class Signer:
             builder = x509.CertificateBuilder(
                 old.issuer, old.subject, old.public_key(), serial, self._now - BACKDATE, self.end(old, life)
             )
-            for value, critical in _extensions(old):
+            for value, critical in _extensions(old, name):
                 builder = builder.add_extension(value, critical)
             if old in self._cas and not old.extensions:
                 # It was of version 1, and the new one is of version 3.
@@ -123,11 +138,14 @@ class Signer:
             return self._renewed[old]
 
 
-def _extensions(certificate: x509.Certificate) -> list[tuple[x509.ExtensionType, bool]]:
+def _extensions(certificate: x509.Certificate, name: str = "") -> list[tuple[x509.ExtensionType, bool]]:
     """Return the extensions for a successor; it names its CA only by the key, which outlasts the CA's certificate."""
     found = []
     for extension in certificate.extensions:
         value = extension.value
+        if name and isinstance(value, x509.SubjectAlternativeName):
+            added = x509.IPAddress(ip_address(name)) if is_address(name) else x509.DNSName(name)
+            value = x509.SubjectAlternativeName([*value, added])
         if not isinstance(value, x509.AuthorityKeyIdentifier):
             found.append((value, extension.critical))
         elif value.key_identifier:

@@ -118,17 +118,19 @@ class Departure:
             if program.name in _COMPONENTS and not program.in_pod
         ]
 
+    def connections(self, state: ClusterState) -> list[str]:
+        """Return a line for each client that is connected to a leaving master directly, and does not fail over."""
+        return [*_by_hosts(self._programs()), *_by_hosts(self._unknown_clients(state))]
+
     def warnings(self, state: ClusterState) -> list[str]:
         """Return warnings about connections and kubeconfigs that will stop working, and about unchecked hosts."""
         names, settings = ", ".join(host.name for host in self.leaving), self.cluster.settings
         instead = f"https://{settings.api_endpoint}"
         if settings.balancer_on_each_node:
             instead = f"https://127.0.0.1:{settings.local_api_port} on a worker, elsewhere {instead}"
+        connections = self.connections(state)
         sections = {
-            f"these clients are connected to {names} directly and would lose the API; use {instead}": [
-                *_by_hosts(self._programs()),
-                *_by_hosts(self._unknown_clients(state)),
-            ],
+            f"these clients are connected to {names} directly and would lose the API; use {instead}": connections,
             f"these kubeconfigs name {names} and are not changed; use {instead}": _by_hosts(self._kubeconfigs()),
             f"these hosts were not checked for clients of {names}": list(self._unchecked()),
         }

@@ -24,8 +24,12 @@ class EndpointChange(Value):
     is_vip: bool = False
     # The whole group loadbalancers after the change.
     balancers: tuple[NodeName, ...] = ()
+    former_balancers: tuple[NodeName, ...] = ()
+    installs_balancers: bool = False
     # Later masters become load balancers too.
     on_masters: bool = False
+    # An earlier run has passed the point of no return.
+    confirmed: bool = False
     # The hosts whose container runtime may restart with a component.
     runtime_restarts: tuple[NodeName, ...] = ()
     # The hosts that could not be read, with the reason.

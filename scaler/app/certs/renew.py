@@ -93,7 +93,7 @@ def _plan(
     cluster = session.cluster
     progress("reading the certificates of " + host_list(host.name for host in (*etcd_and_masters(cluster), *hosts)))
     read = survey(session.ssh, session.clock, cluster, hosts, state_dir() / cluster.name)
-    away = _unusable_hosts(cluster, read)
+    away = unusable_hosts(cluster, read)
     chosen = {HERE, *(host.name for host in hosts)} - away.keys()
     selection = _Selection(read, signer_for(session.ssh, session.clock, cluster, read), options, session.clock.now())
     selection.choose(chosen, all_here=not named)
@@ -118,7 +118,7 @@ def _plan(
     return session.with_balancers(plan)
 
 
-def _unusable_hosts(cluster: Cluster, read: Survey) -> dict[str, str]:
+def unusable_hosts(cluster: Cluster, read: Survey) -> dict[str, str]:
     """Return the hosts that are left out, with the reason; raises an error without a master, or for a wrong clock."""
     if all(master.name in read.away for master in cluster.masters):
         reasons = by_host((master.name, read.away[master.name].with_hint) for master in cluster.masters)

@@ -93,6 +93,7 @@ class _Fact(BaseModel):
     peer_url: str = ""
     tokens: dict[str, Annotated[str, Field(pattern=r"^[a-z0-9]{6}$")]] = Field(default={})
     there: dict[str, str] = Field(default={})
+    moved_hosts: list[str] = Field(default=[])
     suspended_rebalancing: list[str] = Field(default=[])
     operation: Operation | None = None
 

@@ -112,6 +112,17 @@ def cni_files(directories: List[str]) -> List[str]:
     return paths
 
 
+def follow_files(start_paths: List[str], max_depth: int = MAX_DEPTH) -> Iterator[Tuple[str, str, str]]:
+    """Yield path, real path and text of the files ``start_paths``, and of the files that they refer to."""
+    waiting, visited = [(path, 0) for path in start_paths], set()
+    for path, depth in waiting:
+        real = os.path.realpath(path)
+        text = "" if real in visited or depth > max_depth or NOT_READ.match(path) else text_of(real)
+        visited.add(real)
+        waiting += [(name, depth + 1) for name in referenced_paths(text, os.path.dirname(path))]
+        yield path, real, text
+
+
 def find_files(paths: Dict[str, List[str]], max_depth: int = MAX_DEPTH) -> Json:
     """Find each component's certificate files, following its configuration files; return them by real path.
 
@@ -119,12 +130,7 @@ def find_files(paths: Dict[str, List[str]], max_depth: int = MAX_DEPTH) -> Json:
     """
     files: Dict[str, Json] = {}
     for component, start_paths in paths.items():
-        waiting, visited = [(path, 0) for path in start_paths], set()
-        for path, depth in waiting:
-            real = os.path.realpath(path)
-            text = "" if real in visited or depth > max_depth or NOT_READ.match(path) else text_of(real)
-            visited.add(real)
-            waiting += [(name, depth + 1) for name in referenced_paths(text, os.path.dirname(path))]
+        for path, real, text in follow_files(start_paths, max_depth):
             blocks = certificates_in(text)
             if blocks:
                 file = {"path": path, "certificates": blocks, "modified": os.path.getmtime(real), "used_by": []}
@@ -236,8 +242,8 @@ def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> 
     return {"time": time.time(), "files": files, "unfinished": bool(record), "renewed": renewed}
 
 
-def read(others: List[str], etcd_client: List[str]) -> Json:
-    """Read the services with their certificates; ``etcd_client`` is a certificate and its key for a handshake."""
+def read_services(etcd_client: Optional[List[str]]) -> Tuple[Json, Dict[str, List[str]], List[str]]:
+    """Return the services, the paths that each names, and the paths of signing keys; None skips the handshakes."""
     by_service, paths, keys = {}, {}, []
     runtimes = {*RUNTIMES.values(), *(each.unit() for each in processes(RUNTIMES) if each.on_host())}
     for name, unit, process, installed in services():
@@ -256,8 +262,15 @@ def read(others: List[str], etcd_client: List[str]) -> Json:
             "unit": unit,
             "started": start_time(process) if process else 0,
             "runtimes": sorted(runtimes.intersection(restarted_with(unit))) if unit else [],
-            "served": list(served(name, process, etcd_client)) if process and name in SERVERS else [],
         }
+        if process and name in SERVERS and etcd_client is not None:
+            by_service[name]["served"] = list(served(name, process, etcd_client))
+    return by_service, paths, keys
+
+
+def read(others: List[str], etcd_client: List[str]) -> Json:
+    """Read the services with their certificates; ``etcd_client`` is a certificate and its key for a handshake."""
+    by_service, paths, keys = read_services(etcd_client)
     # Skip the files in the CNI directory: the network's DaemonSet rewrites them at each start.
     of_network = [path for path in cni_files([NETWORK]) if not path.startswith(NETWORK)]
     files = read_files(paths, [*others, *map(glob.escape, of_network)], RECORDS)

@@ -14,6 +14,7 @@ import signal
 import subprocess
 import tempfile
 import time
+from functools import partial
 from typing import Callable, Dict, List, Optional
 
 from scaler.facts.scripts.certificates import RENEWAL, fingerprint, load, rewrite, text_of
@@ -75,7 +76,7 @@ def unedited_names(path: str, records: str) -> List[str]:
 
 
 def update_records(record: Json, records: str) -> None:
-    """Update the digests in scaler's records after certificates were replaced.
+    """Update the digests in scaler's records after files were changed.
 
     Otherwise later playbooks would treat the files as edited by hand, and a renewed CA as another cluster's.
     """
@@ -103,17 +104,22 @@ def format_like(block: str, pem: str) -> str:
     return (rest[: len(rest) - len(rest.lstrip())] or "\n").join(pem.strip().splitlines())
 
 
-def change_files(record: Json, records: str, paths: List[str], change: Callable[[str, str], str]) -> None:
-    """Pass each certificate of ``paths`` through ``change``; the record is stored before any file is replaced."""
-    contents = {}
+def change_certificates(record: Json, records: str, paths: List[str], change: Callable[[str, str], str]) -> None:
+    """Pass each certificate of ``paths`` through ``change``."""
+    change_files(record, os.path.join(records, RENEWAL), paths, lambda path, text: rewrite(text, partial(change, path)))
+
+
+def change_files(record: Json, record_path: str, paths: List[str], change: Callable[[str, str], str]) -> None:
+    """Pass the text of each of ``paths`` through ``change``; the record is stored before any file is replaced."""
+    contents, records = {}, os.path.dirname(record_path)
     for path in paths:
         old = text_of(path)
-        new = rewrite(old, lambda block: change(path, block))  # noqa: B023 - called within this iteration
+        new = change(path, old)
         if new != old:
             contents[path] = new.encode("latin-1")
             for name in unedited_names(path, records):
                 record["own"].setdefault(name, []).extend([digest(path), hashlib.sha256(contents[path]).hexdigest()])
-    store(os.path.join(records, RENEWAL), record)
+    store(record_path, record)
     for path, content in contents.items():
         write(path, content)
     update_records(record, records)
@@ -134,7 +140,7 @@ def replace(run: str, paths: List[str], renewed: Dict[str, Json], records: str =
         record["changes"].append({"run": run, "path": path, "old": block, "new": new, "ends": wanted["ends"]})
         return new
 
-    change_files(record, records, paths, change)
+    change_certificates(record, records, paths, change)
     return {}
 
 
@@ -154,13 +160,13 @@ def restore(runs: List[str], now: float, records: str = RECORDS) -> Json:
         return block
 
     if changes and not expired:
-        change_files(record, records, sorted({each["path"] for each in changes}), change)
+        change_certificates(record, records, sorted({each["path"] for each in changes}), change)
     return {"expired": expired}
 
 
-def forget(runs: Optional[List[str]] = None, records: str = RECORDS) -> Json:
-    """Delete the previous certificates that ``runs``, or all runs, have kept."""
-    path = os.path.join(records, RENEWAL)
+def forget(runs: Optional[List[str]] = None, records: str = RECORDS, name: str = RENEWAL) -> Json:
+    """Delete the changes of ``runs``, or of all runs, from the record called ``name``."""
+    path = os.path.join(records, name)
     record = load(path)
     others = [each for each in record.get("changes", ()) if runs is not None and each["run"] not in runs]
     if others:

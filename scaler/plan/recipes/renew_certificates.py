@@ -16,6 +16,15 @@ if TYPE_CHECKING:
 BATCH = 25
 
 
+def restart_batches(workers: Sequence[str], runtime_restarts: Iterable[str]) -> list[list[str]]:
+    """Return the batches of ``workers``. One goes first: an error then stops the run before it reaches many."""
+    alone = {*workers[:1], *runtime_restarts}
+    others = [name for name in workers if name not in alone]
+    return [[name] for name in workers if name in alone] + [
+        others[at : at + BATCH] for at in range(0, len(others), BATCH)
+    ]
+
+
 def plan(
     cluster: Cluster,
     hosts: Sequence[Host],
@@ -37,11 +46,7 @@ def plan(
     first = [host.name for host in planned[:1]]
     # etcdctl needs valid certificates.
     snapshot = not broken and any(each.host in members and each.kind != "loopback" for each in renewal.due)
-    # One worker goes first: an error then stops the run before it reaches many.
-    alone = {*workers[:1], *renewal.runtime_restarts}
-    others = [name for name in workers if name not in alone]
-    batches = [[name] for name in workers if name in alone]
-    batches += [others[at : at + BATCH] for at in range(0, len(others), BATCH)]
+    batches = restart_batches(workers, renewal.runtime_restarts)
     steps = (
         *together(first, *only_if(here, "local_certs_renewed")),
         *together(broken, "control_plane_recovered"),

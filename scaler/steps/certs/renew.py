@@ -66,7 +66,7 @@ class RenewWorkers:
             files.replace(context, host)
             _restart(context, host)
 
-        return _on_reachable(context, hosts, renew)
+        return on_reachable(context, hosts, renew)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Restore the previous certificates, and restart what uses the new ones."""
@@ -81,12 +81,17 @@ def _restart(context: StepContext, host: Host) -> None:
     restarts.verify()
 
 
-def _on_reachable(context: StepContext, hosts: Sequence[Host], work: Callable[[Host], None]) -> Failures:
-    """Run ``work`` for all ``hosts``; one that does not answer is left for later, and has not failed."""
+def on_reachable(
+    context: StepContext,
+    hosts: Sequence[Host],
+    work: Callable[[Host], None],
+    command: str = "scaler certs renew {host}",
+) -> Failures:
+    """Run ``work`` for all ``hosts``; one that does not answer has not failed, and is left for a later ``command``."""
     failures = {}
     for name, result in on_each(hosts, work).items():
         if isinstance(result, UnreachableError):
-            context.postpone(name, f"{result.message}; when it answers: scaler certs renew {name}")
+            context.postpone(name, f"{result.message}; when it answers: {command.format(host=name)}")
         elif isinstance(result, ScalerError):
             failures[name] = result.with_hint
     return failures
@@ -106,7 +111,7 @@ class DeletePrevious(FixedDescription, NoUndo):
             context.postpone("CA", f"before {min(ends):%Y-%m-%d}, {_COPIES}")
         files.forget(context, None, of_all_runs=True)
         reached = without(hosts, context.later)
-        return _on_reachable(context, reached, lambda host: files.forget(context, host, of_all_runs=True))
+        return on_reachable(context, reached, lambda host: files.forget(context, host, of_all_runs=True))
 
 
 RENEW_LOCAL_FILES = RenewLocalFiles()

@@ -17,7 +17,7 @@ from scaler.steps.units import log_excerpt
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.facts.certificates import HostCertificates
+    from scaler.facts.certificates import HostCertificates, HostService
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
 
@@ -28,6 +28,17 @@ SETTLE_SECONDS = 60.0
 
 class _Restarted(Value):
     error: str
+
+
+def restart_service(context: StepContext, host: Host, name: str, service: HostService) -> None:
+    """Restart the service called ``name``; raises StepError if it ran, and does not start again."""
+    context.say(f"{host.name}: restarting {name}")
+    request, failed = {"name": name, "unit": service.unit}, f"{name} was not restarted"
+    result = host_script.read(
+        context.ssh, host, "renewal.restart", request, _Restarted, failed=failed, timeout=RESTART_SECONDS
+    )
+    if result.error and service.started:
+        raise StepError(f"{host.name}: {failed}: {result.error}{log_excerpt(context, host, service.unit)}")
 
 
 class Restarts:
@@ -53,19 +64,7 @@ class Restarts:
     def restart(self, names: Iterable[str]) -> None:
         """Restart those of ``names`` that are pending; raises StepError if one that ran does not start again."""
         for name in [name for name in self.pending if name in set(names)]:
-            self._context.say(f"{self._host.name}: restarting {name}")
-            request, failed = {"name": name, "unit": self._before.services[name].unit}, f"{name} was not restarted"
-            result = host_script.read(
-                self._context.ssh,
-                self._host,
-                "renewal.restart",
-                request,
-                _Restarted,
-                failed=failed,
-                timeout=RESTART_SECONDS,
-            )
-            if result.error and not self.is_down(name):
-                raise StepError(f"{self._host.name}: {failed}: {result.error}{self._log(name)}")
+            restart_service(self._context, self._host, name, self._before.services[name])
             self.pending.remove(name)
             self._restarted.append(name)
 

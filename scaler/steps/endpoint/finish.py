@@ -1,0 +1,69 @@
+"""Delete the records of the move, and report the hosts and clients that do not use the new endpoint."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.drivers import lb
+from scaler.errors import ScalerError
+from scaler.facts import api_clients
+from scaler.gateways.ssh import on_each
+from scaler.model.state import NO_CLUSTER
+from scaler.plan.departure import Departure
+from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.certs.renew import on_reachable
+from scaler.steps.endpoint import edits
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.steps.base import Failures, StepContext
+
+
+class FinishMove(FixedDescription, NoUndo):
+    """Ensure that no host keeps a record of the move, and that the operator knows what is left."""
+
+    title = "List what is left"
+    description = (
+        "Delete the records that were kept for a rollback.",
+        "Name the hosts that were not moved, and the clients that are connected to a master directly.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Report, and delete the records."""
+        change, reached = edits.change_in(context.plan), without(hosts, context.later)
+        for name in change.away:
+            context.postpone(name, f"it was left out; as soon as it runs: {change.command}")
+        for name in change.former_balancers:
+            context.postpone(name, f"once no client uses its load balancer: scaler remove-loadbalancer {name}")
+        for master in without(context.masters, change.balancers) if change.on_masters else ():
+            context.postpone(master.name, f"to let it hold the VIP: scaler add-loadbalancer {master.name}")
+        if change.old != change.new:
+            context.postpone(
+                "kubeconfigs", f"those of people and pipelines still name {change.old}: write {change.new}"
+            )
+        if lines := _direct_clients(context, change):
+            context.postpone("clients", "\n  ".join([f"connected to a master directly; use {change.new}:", *lines]))
+        return on_reachable(context, reached, partial(edits.delete_record, context), change.command)
+
+
+def _direct_clients(context: StepContext, change: EndpointChange) -> list[str]:
+    cluster, port = context.cluster, context.cluster.settings.api_server_port
+    masters = [master for master in without(context.masters, change.away) if change.name not in master.aliases]
+    balancers = [each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)]
+    search = Departure(cluster, tuple(masters), {}, {}, {change.name}, {*balancers, *change.former_balancers})
+
+    def read(hosts: Sequence[Host]) -> None:
+        results = on_each(hosts, lambda host: api_clients.inspect(context.ssh, host, search.addresses, port))
+        search.reports |= {name: each for name, each in results.items() if not isinstance(each, ScalerError)}
+
+    read(masters)
+    connected = search.connected() - {*search.reports, *change.away}
+    read([host for name, host in cluster.hosts().items() if name in connected])
+    return search.connections(NO_CLUSTER)
+
+
+FINISH_MOVE = FinishMove()
