@@ -8,6 +8,8 @@
       ansible.builtin.import_role:
         name: cluster
         tasks_from: own
+      # scaler sets this after it has checked that the host has no load balancer of another installer.
+      when: not scaler_adopted | default(false)
     - name: Load the variables of haproxy
       ansible.builtin.import_role:
         name: haproxy

@@ -9,11 +9,12 @@ from scaler.app import addresses, preflight
 from scaler.app import session as sessions
 from scaler.app.change import Change, Proposal, lock_for, warn_of_unfinished
 from scaler.app.inventory.networks import must_be_supported
+from scaler.app.load_balancers.checks import check_router_id
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
-from scaler.gateways.ssh import on_each, vrrp
+from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import scaled
 from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary, master_binaries, worker_binaries
 from scaler.install.credentials import check_extra_files
@@ -38,18 +39,6 @@ _NEXT = (
     "nothing was changed. init only builds new clusters: use hosts on which no other cluster runs. "
     "To manage the existing cluster, set admin_kubeconfig to its administrator's kubeconfig, then run: scaler status"
 )
-
-
-def _check_router_id(session: Session, host: Host) -> None:
-    """Refuse a VRRP router ID that other routers already use: each group would take over the other's address."""
-    own = {balancer.address for balancer in session.cluster.loadbalancers}
-    router = session.cluster.settings.vrrp_router_id
-    others = [a.source for a in vrrp.listen(session.ssh, host) if a.router == router and a.source not in own]
-    if others:
-        raise PreflightError(
-            f"{host.name} receives VRRP advertisements for router id {router} from {', '.join(others)}",
-            hint="set another vrrp_router_id; nothing was changed",
-        )
 
 
 def create(change: Change, cluster: Cluster, *, prompts: bool) -> tuple[Plan, Outcome | None]:
@@ -128,7 +117,7 @@ def must_be_new(session: Session, plan: Plan, *, progress: Callable[[str], None]
     problems = [error for error in results.values() if isinstance(error, ScalerError)]
     if not problems and cluster.settings.vip:
         progress("listening for other VRRP routers on the load balancers' network")
-        problems = [e for e in on_each(cluster.loadbalancers, partial(_check_router_id, session)).values() if e]
+        problems = [e for e in on_each(cluster.loadbalancers, partial(check_router_id, session)).values() if e]
     if problems:
         raise PreflightError("\n".join(e.message for e in problems), hint=problems[0].hint or "nothing was changed")
     return {name for name, own in results.items() if own is True}

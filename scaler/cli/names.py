@@ -28,6 +28,7 @@ _GROUPS = {
     "replace-node": "workers",
     "remove-master": "masters",
     "remove-etcd": "etcd",
+    "remove-loadbalancer": "loadbalancers",
 }
 
 

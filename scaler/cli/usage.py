@@ -39,6 +39,7 @@ SECTIONS = {
     "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
     "Maintain": ("reboot", "repair"),
     "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot", "certs"),
+    "API endpoint": ("set-endpoint", "add-loadbalancer", "remove-loadbalancer"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
     "Automate": ("job", "autoscaler"),
     "Set up": ("inventory", "adopt", "trust", "init", "kubeconfig", "lab", "completion", "help", "version"),

@@ -80,6 +80,13 @@ def peers(text: str) -> list[str]:
     return _PEER.findall(block[1]) if block else []
 
 
+def priority(text: str) -> int:
+    """Return the priority of scaler's VRRP instance; 0 if the configuration has no such instance."""
+    instance = _INSTANCE.search(text)
+    found = _PRIORITY.search(instance[0]) if instance else None
+    return int(found[2]) if found else 0
+
+
 def _hidden(line: str) -> str:
     keyword = _KEYWORD.match(line)
     shown = f"{keyword[0] if keyword else ''} (hidden)" if _SECRET.search(line) else line

@@ -1,4 +1,4 @@
-"""Follow the first packet of a TCP connection through the rules that iptables-save prints."""
+"""Follow the first packet of a connection through the rules that iptables-save prints."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ _OPTION = re.compile(r"(! )?(?<!\S)(--?[a-z][\w-]*)(?: ([^-!\s]\S*))?")
 _QUOTED = re.compile(r'"(?:\\.|[^"\\])*"')
 _NO_CONDITION = {"-m", "--comment", "-j", "-g", "--reject-with"}
 _OF_OTHERS = ("docker", "br-", "virbr", "lo")
+TCP, VRRP = ("tcp", "6"), ("vrrp", "112")
 
 
 class Packet(NamedTuple):
@@ -20,6 +21,7 @@ class Packet(NamedTuple):
     destination: str
     interface: str
     port: int = 0
+    protocol: tuple[str, str] = TCP
 
 
 def dropped_by(rules: str, chain: str, packet: Packet) -> str:
@@ -55,7 +57,7 @@ def _holds(name: str, value: str, packet: Packet, *, negated: bool) -> bool | No
     if name in {"-s", "-d"}:
         matches = _within(packet.source if name == "-s" else packet.destination, value)
     elif name == "-p":
-        matches = value in {"tcp", "6", "all"}
+        matches = value in {*packet.protocol, "all"}
     elif name == "-i":
         matches = fnmatchcase(packet.interface, value.replace("+", "*"))
     elif name == "-o" and value.startswith(_OF_OTHERS):

@@ -243,10 +243,10 @@ class Plan(AnyPlan):
     hosts: tuple[Host, ...]
     present: tuple[NodeName, ...] = ()
     # Groups of the inventory; both are empty if hosts stay in their groups. A removal keeps the default of adds_to.
-    adds_to: Literal["", "workers", "masters", "etcd"] = Field(
+    adds_to: Literal["", "workers", "masters", "etcd", "loadbalancers"] = Field(
         default="workers", validation_alias="makes", serialization_alias="makes"
     )
-    removes_from: Literal["", "workers", "masters", "etcd"] = Field(
+    removes_from: Literal["", "workers", "masters", "etcd", "loadbalancers"] = Field(
         default="", validation_alias="leaves", serialization_alias="leaves"
     )
     joins: tuple[NodeName, ...] = ()

@@ -23,7 +23,7 @@ def status(bind):
 
 def late(_signal, _frame):
     """End a look that takes too long."""
-    raise TimeoutError("no answer within {} s".format(SECONDS))
+    raise TimeoutError(f"no answer within {SECONDS} s")
 
 
 def main():
@@ -31,7 +31,8 @@ def main():
     signal.signal(signal.SIGALRM, late)
     signal.setitimer(signal.ITIMER_REAL, SECONDS)
     try:
-        return 0 if status(sys.argv[1]) == 200 else 1
+        # An API server may refuse anonymous requests.
+        return 0 if status(sys.argv[1]) in (200, 401, 403) else 1
     except (OSError, http.client.HTTPException) as e:
         print(e, file=sys.stderr)
         return 1

@@ -26,6 +26,7 @@ from scaler.steps.cluster.pki import CREATE_PKI
 from scaler.steps.etcd import leader
 from scaler.steps.load_balancers.vip import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
 from tests.fakes import api_clients, context
+from tests.fakes.balancer_hosts import BalancerHosts
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.fakes.kubelets import FakeKubelets
 from tests.fakes.session import FakeSession, VerifiedStore, facts
@@ -93,6 +94,7 @@ class FakeBalancer:
         self.reloads = 0
         self.runs = True
         self.refuses = ""
+        self.port = 0
 
     def put(self, servers: dict[str, str], *, check: bool) -> str:
         """Take a configuration; a reload, which only another one causes, forgets who was drained."""
@@ -177,6 +179,7 @@ class FakeControlPlane:
         self.machines = {h.name: Machine(h) for group in groups.values() for h in group}
         self.balancers: dict[str, FakeBalancer] = {}
         self.holder = "m1" if on_masters else "lb1"
+        self.lb_hosts = BalancerHosts(self)
         self.blocked: set[tuple[str, str, int]] = set()
         self.sick: set[tuple[str, str]] = set()
         self.taken: set[str] = set()
@@ -266,7 +269,7 @@ class FakeControlPlane:
         fakes = self.fakes
         for name, machine in self.machines.items():
             fakes.ssh.machines[name] = FakeMachine(facts(machine.host), files=machine.files)
-        fakes.ssh.programs.append(self._answer)
+        fakes.ssh.programs += [self._answer, self.lb_hosts.answer]
         fakes.kube.unreached = self._unreached
         fakes.playbooks.programs |= {
             "master_install.yml": self._install,
@@ -302,7 +305,9 @@ class FakeControlPlane:
         for each in fronts:
             self.balancers[each.name] = FakeBalancer(self.ready)
             self.balancers[each.name].servers = {m.name: m.address for m in old}
+            self.balancers[each.name].port = self.settings.api_port
             self.machines[each.name].units |= {KEEPALIVED} if self.settings.vip else set()
+        self.lb_hosts.begin(fronts)
         self._endpoints()
         self._write_inventory()
 
@@ -417,6 +422,9 @@ class FakeControlPlane:
     def _front_removed(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
         del variables, check
         self._did(f"front removed {host.name}")
+        if KEEPALIVED in self.machines[host.name].units:
+            self._stop(self.machines[host.name], KEEPALIVED)
+        self.lb_hosts.vrrp.pop(host.name, None)
         self.balancers.pop(host.name, None)
         return ""
 
@@ -452,7 +460,12 @@ class FakeControlPlane:
     def _balance(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
         servers = {each["name"]: each["address"] for each in variables["lb_masters"]}
         self._did(f"{'check' if check else 'put'} {host.name} {','.join(servers)}")
-        return self.balancers[host.name].put(servers, check=check)
+        balancer = self.balancers.get(host.name) or FakeBalancer(self.ready)
+        if (why := balancer.put(servers, check=check)) or check:
+            return why
+        self.balancers[host.name], balancer.port = balancer, int(variables["api_endpoint"].rpartition(":")[2])
+        self.lb_hosts.configure(host, variables)
+        return ""
 
     def _joined(self, playbook: str, name: str) -> None:
         if playbook == "worker_install.yml":
@@ -501,8 +514,17 @@ class FakeControlPlane:
     def _at(self, address: str) -> Machine | None:
         return next((m for m in self.machines.values() if m.host.address == address), None)
 
+    def balancer_at(self, endpoint: str) -> FakeBalancer | None:
+        """Return the load balancer that gets new connections to ADDRESS:PORT."""
+        address, _, port = endpoint.rpartition(":")
+        machine = self._at(address)
+        found = self.balancers.get(machine.host.name if machine else self.lb_hosts.holder_of(address))
+        return found if found and str(found.port) == port else None
+
     def _unreached(self, server: str) -> str:
         refused = "dial tcp: connect: connection refused"
+        if front := self.balancer_at(server):
+            return "" if front.sends_to else refused
         if server:
             return "" if self.ready(server.rpartition(":")[0]) else refused
         fronts = [self.balancers[self.holder]] if self.holder in self.balancers else []
@@ -581,13 +603,14 @@ class FakeControlPlane:
     def _shown(self, address: str, port: int) -> str:
         """Return the certificate that a server shows in its handshake: any of the authority's, for all it matters."""
         machine = self._at(address)
-        if machine is None or port not in machine.listens:
+        front = self.balancer_at(f"{address}:{port}")
+        if not (front and front.sends_to) and (machine is None or port not in machine.listens):
             raise UnreachableError(f"{address}:{port} shows no certificate: connection refused")
         return self.certificate or (self.settings.pki_dir / "ca.crt").read_text(encoding="utf-8")
 
     def _socket(self, name: str, command: str) -> SshResult:
-        balancer = self.balancers[name]
-        if not balancer.runs:
+        balancer = self.balancers.get(name)
+        if not (balancer and balancer.runs):
             return SshResult(1, "", "Traceback\nFileNotFoundError: [Errno 2] No such file or directory")
         if command.startswith("set server"):
             _, _, server, _, state = command.split()
@@ -595,7 +618,7 @@ class FakeControlPlane:
         return SshResult(0, balancer.talk(command), "")
 
     def _addresses(self, host: Host) -> str:
-        mine = [host.address, *(["10.0.0.100"] if self.settings.vip and host.name == self.holder else [])]
+        mine = [host.address, *self.lb_hosts.vips_on(host.name)]
         lines = (f"2: eth0    inet {address}/24 scope global eth0" for address in mine)
         return "\n".join(["1: lo    inet 127.0.0.1/8 scope host lo", *lines])
 
@@ -659,11 +682,11 @@ class FakeControlPlane:
     def _asked(self, machine: Machine, ask: dict[str, Any]) -> str:
         local = ask["address"] == "127.0.0.1"
         target = machine if local else self._at(ask["address"])
-        port = ask["port"]
+        target, port = target or self.machines.get(self.lb_hosts.holder_of(ask["address"])), ask["port"]
         if target is None or (machine.host.name, target.host.name, port) in self.blocked:
             return "timed out"
         balancer = self.balancers.get(target.host.name)
-        if balancer and port == self.settings.api_port:
+        if balancer and port == (balancer.port or self.settings.api_port):
             return "" if balancer.sends_to else "EOF occurred in violation of protocol"
         if port not in target.listens and not self._hears(machine, target, port):
             return "[Errno 111] Connection refused"

@@ -6,10 +6,13 @@ from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
 from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients
+from scaler.app.control_plane.endpoint import addresses_of
+from scaler.app.load_balancers.checks import with_checks
 from scaler.errors import InputError, PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.membership import RowKind
 from scaler.plan.recipes import add_etcd, add_master, member_lists
+from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
 from scaler.steps.control_plane.api_servers import why_not_ready
@@ -109,8 +112,13 @@ def plan_new_masters(
         warnings=snapshot.warnings,
         existing=snapshot.existing,
         build=snapshot.build,
+        addresses=addresses_of(session.cluster.settings.api_host),
     )
-    return preflight.with_preparation(session, plan, snapshot.findings)
+    plan = preflight.with_preparation(session, plan, snapshot.findings)
+    if balancers := [plan.host(name) for name in plan.hosts_of("adds-balancer")]:
+        grown = session.cluster.model_copy(update={"masters": (*session.cluster.masters, *plan.hosts)})
+        return with_checks(session, with_balancers(grown, balancers), plan, progress=progress)
+    return plan
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -49,11 +49,12 @@ def inspect(context: StepContext) -> list[str]:
     with as_preflight_error():
         stale = host_list(_with_stale_backends(context))
     for host in plan.reachable(plan.leaving if plan.removes_from == "masters" else ()):
-        if why := why_vip_stays(context, host):
+        if not plan.batches("adds-balancer") and (why := why_vip_stays(context, host)):
             raise GuardError(
                 f"{host.name} cannot be removed: {why}", hint="start another load balancer first; nothing was changed"
             )
     warnings = member_lists.balancer_warnings(plan, cluster, context.balancers_down)
+    warnings = [each for each in warnings if each not in plan.warnings]
     if not stale:
         return warnings
     message = f"the backends of {stale} differ from the masters"

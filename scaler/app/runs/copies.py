@@ -32,7 +32,7 @@ def why_not_undone(cluster: Cluster, plan: Plan, host: Host) -> str:
     if direction == "leaves" and host.name not in {each.name for each in getattr(cluster, group)}:
         return f"it is not in '{cluster.group_name(group)}' in the inventory"
     control_plane = {each.name for each in (*cluster.masters, *(cluster.etcd if group == "etcd" else ()))}
-    if direction == "joins" and group and host.name in control_plane:
+    if direction == "joins" and group not in {"", "loadbalancers"} and host.name in control_plane:
         return "it is part of the control plane in the inventory"
     return ""
 

@@ -107,7 +107,7 @@ def prepare(
     allowed = {host.name: host for host in context.plan.hosts}
     hosts = [allowed.get(host.name, host) for host in hosts]
     joining = [host for host in hosts if not intended.removes(host) and host.name not in keeps]
-    if joining and intended.kind.effect != "maintenance":
+    if joining and intended.kind.effect != "maintenance" and intended.adds_to != "loadbalancers":
         progress("reading " + host_list(host.name for host in joining))
         keeps |= _in_use(context, joining)
     plan = Plan(

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")
 _JOINING = {NodeState.NEW, NodeState.UNFINISHED}
-OWN_GROUP = {"worker": "workers", "master": "masters", "etcd member": "etcd"}
+OWN_GROUP = {"worker": "workers", "master": "masters", "etcd member": "etcd", "load balancer": "loadbalancers"}
 
 
 class CheckedPlan(NamedTuple):
@@ -78,7 +78,7 @@ def choose(
         groups = [g for g in GROUPS if g not in idle and any(host.name == o.name for o in getattr(cluster, g))]
         a = "an" if to_be.startswith("etcd") else "a"
         # A host that already has the requested role is reported later, after the cluster was inspected.
-        if groups and OWN_GROUP[to_be] not in groups:
+        if groups and OWN_GROUP[to_be] not in groups and (to_be, groups[0]) != ("load balancer", "masters"):
             raise InputError(
                 f"{host.name} is one of the {groups[0]} in {cluster.hosts_file}; it cannot become {a} {to_be}",
                 hint="" if groups != ["workers"] else "take it out of the workers first, or choose a host on standby",

@@ -121,6 +121,8 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
         elif plan.sizing:
             pool = f" of pool {plan.sizing.pool}" if plan.sizing.pool else ""
             yield f"workers{pool} {plan.sizing.before} {arrow} {plan.sizing.before + len(joining) - len(leaving)}"
+        elif plan.kind.group == "loadbalancers":
+            yield _balancer_count(plan, cluster, arrow)
         elif group := plan.removes_from or plan.adds_to:
             groups = {"workers": cluster.working(), "masters": cluster.masters, "etcd": cluster.etcd}
             # Without the API only etcd is changed.
@@ -129,12 +131,19 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
                 before = {host.name for host in groups[name]} - joining | (leaving if name == group else set())
                 after = before - leaving | joining
                 yield f"{'etcd members' if name == 'etcd' else name} {len(before)} {arrow} {len(after)}"
+            yield from [_balancer_count(plan, cluster, arrow)] if plan.batches("adds-balancer") else []
         else:
             yield (
                 f"{_count(len(plan.hosts), 'host')} {plan.result or 'changed'}"
                 if plan.is_rolling
                 else "no host joins or leaves"
             )
+
+
+def _balancer_count(plan: Plan, cluster: Cluster, arrow: str) -> str:
+    before = {host.name for host in cluster.loadbalancers}
+    after = before.union(plan.hosts_of("adds-balancer")) - {host.name for host in plan.leaving}
+    return f"load balancers {len(before)} {arrow} {len(after)}"
 
 
 def _pool_result(plan: PoolPlan, arrow: str) -> Iterator[str]:
@@ -300,6 +309,7 @@ def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> li
     part = plan.model_copy(update={"steps": tuple(specs)})
     changes = (
         *_control_plane_changes(part, cluster),
+        *_balancer_changes(part, cluster),
         *_node_changes(part, cluster),
         *endpoint_view.changes(part, cluster),
     )
@@ -336,6 +346,19 @@ def _control_plane_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Seque
         yield [name for name in balancers if holders and name not in holders], "take over the VIP and its connections"
     for move in plan.endpoint_moves if plan.batches("moves-endpoint") else ():
         yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
+
+
+def _balancer_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
+    vip, added = cluster.settings.vip, plan.hosts_of("adds-balancer")
+    programs = "the load balancer and Keepalived" if vip else "the load balancer"
+    yield [name for name in added if name in cluster.control_plane], f"configure and start {programs}"
+    if changing := plan.hosts_of("sets-peers"):
+        others = [
+            host.name for host in cluster.loadbalancers if host.name not in {*changing, *plan.dead, *plan.skipped}
+        ]
+        yield others, "set Keepalived's peers and priority, reload" if vip else "reload, if its configuration is stale"
+    reset = [name for name in plan.hosts_of("resets-balancer") if name not in plan.dead]
+    yield reset, f"stop {programs}, restore the previous files; its clients connect again"
 
 
 def _node_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, Protocol
 from scaler.discovery import find_modules
 from scaler.errors import InputError, StepError
 from scaler.gateways.ssh import Ssh
-from scaler.model.inventory import Cluster, Host
+from scaler.model.inventory import Cluster, Host, Settings
 
 API_SERVER_PORT = 6443
 
@@ -101,6 +101,11 @@ def driver_for(name: str) -> LoadBalancer:
     if name not in drivers:
         raise InputError(f"loadbalancer: there is no driver {name!r}", hint=f"one of {', '.join(drivers)}")
     return drivers[name]
+
+
+def own_program(settings: Settings) -> str:
+    """Return the program, and its driver, of a load balancer that scaler sets up; adopted clusters get HAProxy."""
+    return "nginx" if settings.loadbalancer == "nginx" else "haproxy"
 
 
 def must_set_backends(

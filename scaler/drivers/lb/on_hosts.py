@@ -13,9 +13,11 @@ from scaler.model import edited_files
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
 
+FIRST_PRIORITY = 150
 KEEPALIVED_CONFIGURATION = "/etc/keepalived/keepalived.conf"
 # What the roles write beside a load balancer's configuration.
 KEEPALIVED_FILES = (KEEPALIVED_CONFIGURATION, "/usr/local/libexec/scaler-check-api")
@@ -56,7 +58,7 @@ class OnHosts(ByConfiguration):
         """Request /readyz through the load balancer, from its own host."""
         settings, host = clients.cluster.settings, host_of(balancer)
         request = https.Request(address=host.address, port=settings.api_port, name=settings.api_host, ca=clients.ca)
-        return https.send(clients.ssh, host, [request])[0].error
+        return https.send(clients.ssh, host, [request])[0].anonymous_error
 
     def variables(self, clients: BalancerClients, host: Host, masters: Sequence[Host]) -> dict[str, Any]:
         """Return the role's variables for ``host``."""
@@ -66,10 +68,17 @@ class OnHosts(ByConfiguration):
         return values
 
     def _keepalived(self, clients: BalancerClients, host: Host) -> dict[str, Any]:
-        hosts = clients.cluster.loadbalancers
-        rank = [other.name for other in hosts].index(host.name)
-        others = [other.address for other in hosts if other.name != host.name]
-        values = {"keepalived_priority": 150 - rank, "keepalived_peers": others or _former_peers(clients, host)}
+        cluster, text = clients.cluster, read_keepalived(clients.ssh, host)
+        rank = [other.name for other in cluster.loadbalancers].index(host.name)
+        priority, former = edited_files.priority(text), edited_files.peers(text)
+        # An unfinished run may have started Keepalived on a host that is not in the group yet.
+        unlisted = [other for other in (*cluster.masters, *cluster.standby) if other.address in former]
+        others = [other.address for other in (*cluster.loadbalancers, *unlisted) if other.name != host.name]
+        # Keepalived drops the VIP for seconds when it changes between unicast and multicast, which it uses without
+        # peers. So a single load balancer keeps its former peers, or starts with the VIP as its peer.
+        peers = list(dict.fromkeys(others)) or (former if priority else [cluster.settings.vip])
+        # Another priority could move the VIP.
+        values: dict[str, Any] = {"keepalived_priority": priority or FIRST_PRIORITY - rank, "keepalived_peers": peers}
         if "keepalived_interface" not in host.variables:
             values["keepalived_interface"] = interface_of(clients.ssh, host, host.address)
         return {name: value for name, value in values.items() if name not in host.variables}
@@ -91,13 +100,9 @@ class OnHosts(ByConfiguration):
         return failures | (clients.play(self.playbook, self.group, free, variables, check=check) if free else {})
 
 
-def _former_peers(clients: BalancerClients, host: Host) -> list[str]:
-    """Return the former peers of a load balancer that is the only one now.
-
-    Without any peer Keepalived would change from unicast to multicast, and drop the VIP for seconds while it does.
-    """
-    result = clients.ssh.run(host, ["cat", KEEPALIVED_CONFIGURATION])
-    return edited_files.peers(result.out)
+def read_keepalived(ssh: Ssh, host: Host) -> str:
+    """Return the configuration of Keepalived on ``host``; empty if it has none."""
+    return ssh.run(host, ["cat", KEEPALIVED_CONFIGURATION]).out
 
 
 class WithSocket(OnHosts):

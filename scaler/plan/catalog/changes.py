@@ -63,7 +63,14 @@ _JOIN_NODE = {"nodes_registered", *_INSTALL_NODE, "kubelet_joined", "network_joi
 _JOIN_ETCD = {"learner_added", "learner_started", "learner_caught_up", "member_promoted"}
 _ADD_WORKER = {*_ADD_HOST, "hosts_powered_on", "preflight_passed", *_JOIN_NODE}
 _ADD_MEMBER = {*_ADD_HOST, *_GUARD_ETCD, "master_staged", *_JOIN_ETCD, *_REPAIR_LISTS}
-_ADD_MASTER = {*_ADD_MEMBER, "balancers_rehearsed", "apiserver_rehearsed", "control_plane_started", *_JOIN_NODE}
+_ADD_MASTER = {
+    *_ADD_MEMBER,
+    "balancers_rehearsed",
+    "apiserver_rehearsed",
+    "control_plane_started",
+    *_JOIN_NODE,
+    "balancers_added",
+}
 _REMOVE_HOST = {"hooks_before_remove", "hosts_wiped", "inventory_pruned", "hooks_after_remove"}
 _DELETE_NODE = {"nodes_cordoned", *_DRAIN, "kubelet_stopped", "nodes_deleted", "entries_removed", "network_left"}
 _REMOVE_WORKER = {*_REMOVE_HOST, *_DELETE_NODE, "volumes_released", "hosts_powered_off"}
@@ -200,6 +207,23 @@ HOST_CHANGES = {
         group="etcd",
         leave_steps=_REMOVE_MEMBER,
     ),
+    "add-loadbalancer": ChangeEntry(
+        "membership",
+        replan="app.load_balancers.add:replan",
+        rollback_by="undo",
+        fields=(),
+        group="loadbalancers",
+        join_steps={"hosts_prepared", "balancers_added", "inventory_written"},
+    ),
+    "remove-loadbalancer": ChangeEntry(
+        "membership",
+        replan="app.load_balancers.remove:replan",
+        rollback_by="undo",
+        fields=(),
+        group="loadbalancers",
+        leave_steps={"vip_moved", "balancers_reset", "vip_let_go", "peers_removed", "inventory_pruned"},
+        words={"vip_moved": "move the VIP, if the host has it"},
+    ),
     "reboot": ChangeEntry(
         "maintenance",
         replan="app.reboot.rolling:replan",
@@ -265,6 +289,7 @@ HOST_CHANGES = {
             "endpoint_answers",
             "kubeconfigs_moved",
             "endpoint_confirmed",
+            "balancers_updated",
             "endpoint_objects_moved",
             "endpoint_written",
             "endpoint_finished",
@@ -336,8 +361,13 @@ POOL_CHANGES = {
     ABANDON: HOST_CHANGES[ABANDON],
 }
 # The commands that add hosts to a group, and that remove them from it.
-ADD_COMMANDS = {"workers": "add-node", "masters": "add-master", "etcd": "add-etcd"}
-REMOVE_COMMANDS = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
+ADD_COMMANDS = {"workers": "add-node", "masters": "add-master", "etcd": "add-etcd", "loadbalancers": "add-loadbalancer"}
+REMOVE_COMMANDS = {
+    "workers": "remove-node",
+    "masters": "remove-master",
+    "etcd": "remove-etcd",
+    "loadbalancers": "remove-loadbalancer",
+}
 # A change in a later release's journal: nothing of it is resumed or undone.
 UNKNOWN = ChangeEntry("membership", replan=None, rollback_by=None, fields=())
 

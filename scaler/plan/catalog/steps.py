@@ -24,9 +24,12 @@ Tag = Literal[
     "replaces-expired",  # A rollback would restore expired certificates.
     "adds-certificate-name",
     "serves-endpoint",
+    "adds-balancer",
+    "resets-balancer",
     "moves-kubeconfigs",
     # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
     "sets-backends",
+    "sets-peers",
     "disables-backend",
     "restarts-api-servers",
     "pauses-api-servers",
@@ -227,6 +230,12 @@ STEPS = {
     "endpoint_balancers_installed": StepEntry(
         "steps.endpoint.balancers:SET_UP_BALANCERS", "Load balancers", "configure, start", {"serves-endpoint"}
     ),
+    "balancers_added": StepEntry(
+        "steps.load_balancers.members:ADD_BALANCERS",
+        "Load balancers",
+        "configure, start, test",
+        {"adds-balancer", "sets-peers"},
+    ),
     "endpoint_answers": StepEntry(
         "steps.endpoint.verify:WAIT_FOR_ENDPOINT", "Test", "use the new endpoint from this machine"
     ),
@@ -276,6 +285,15 @@ STEPS = {
         "steps.workers.entries:REMOVE_ENTRIES", "Remove", "delete names and routes", {"removes-entries"}
     ),
     "network_left": StepEntry("steps.workers.network:LEAVE_NETWORK", "Remove", "leave the CNI"),
+    "balancers_reset": StepEntry(
+        "steps.load_balancers.members:RESET_BALANCERS",
+        "Remove",
+        "reset the load balancer",
+        {"resets-balancer", "skips-lost-hosts"},
+    ),
+    "peers_removed": StepEntry(
+        "steps.load_balancers.members:REMOVE_PEERS", "Remove", "update Keepalived's peers", {"sets-peers"}
+    ),
     "vip_let_go": StepEntry("steps.load_balancers.vip:RELEASE_VIP", "Remove", ""),
     "pool_instances_removed": StepEntry(
         "cloud.steps.remove_instances:REMOVE_INSTANCES", "Remove", "terminate the instance", {"terminates"}

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, PreflightError
 from scaler.plan import quorum
-from scaler.plan.endpoint import single_master_warnings
+from scaler.plan.endpoint import single_point_warnings
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import add_node, hooks, member_by_member, only_if, together
 
@@ -55,6 +55,7 @@ def _runbook(
     *,
     own_etcd: bool,
     network: bool,
+    balancers: Sequence[str],
 ) -> tuple[StepSpec, ...]:
     """Return the steps for ``hosts``; a host that is not ``new`` already votes in etcd or is a backend."""
 
@@ -75,7 +76,9 @@ def _runbook(
         *together(hosts, "control_plane_started", "balancers_updated"),
         *join(*late),
         # The other API servers restart last: after that, their controller managers allocate no pod CIDR for 30 s.
-        *together(hosts, "etcd_lists_rolled", "sets_equal", "inventory_written"),
+        *together(hosts, "etcd_lists_rolled", "sets_equal"),
+        *together(balancers, "balancers_added"),
+        *together(hosts, "inventory_written"),
     )
 
 
@@ -117,17 +120,24 @@ def plan(  # noqa: PLR0913 - all but four are named
     warnings: Sequence[str] = (),
     existing: ExistingNodes = add_node.NOTHING,
     build: MasterBuild = TEMPLATES,
+    addresses: Collection[str] = (),
 ) -> Plan:
     """Return the plan that makes ``hosts`` masters; empty if all of them are masters already."""
     changing = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
     risks = quorum_warnings([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
-    risks += _vip_warnings(cluster, changing) + single_master_warnings(cluster)
+    risks += single_point_warnings(cluster, addresses, changing) or _vip_warnings(cluster, changing)
+    listed = {host.name for host in cluster.loadbalancers}
+    balancers = [
+        host.name for host in changing if cluster.settings.masters_are_loadbalancers and host.name not in listed
+    ]
     names = [host.name for host in changing]
     new = [name for name in names if host_states[name] is MasterState.NEW]
     joined = {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
     no_nodes = [host.name for host in changing if add_node.node_state(host, cluster, state) not in joined]
     workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
-    steps = _runbook(build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.needs_join_step)
+    steps = _runbook(
+        build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.needs_join_step, balancers=balancers
+    )
     return Plan(
         change="add-master",
         cluster=cluster.name,
@@ -149,10 +159,13 @@ def plan(  # noqa: PLR0913 - all but four are named
 def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
     """Return a warning if the masters are the load balancers, and a new master will not be a load balancer."""
     balancers = [host.name for host in cluster.loadbalancers]
-    others = ", ".join(host.name for host in new if host.name not in balancers)
+    others = [
+        host.name for host in new if host.name not in balancers and not cluster.settings.masters_are_loadbalancers
+    ]
     if not (cluster.settings.vip and others and any(master.name in balancers for master in cluster.masters)):
         return []
-    return [f"{others}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"]
+    problem = f"{', '.join(others)}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"
+    return [f"{problem}; afterwards, run: scaler add-loadbalancer {' '.join(others)}"]
 
 
 def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[str]:

@@ -43,10 +43,12 @@ def balancer_advice(after: Plan, cluster: Cluster, down: Mapping[str, ScalerErro
     advice, shared = {}, {host.name for host in cluster.loadbalancers}
     for name in sorted(down.keys() - {host.name for host in after.leaving}):
         vip = ", and may take the VIP when it returns" if name in shared and cluster.settings.vip else ""
-        lost = "; if it is permanently lost, delete it from the group 'loadbalancers'" if name in shared else ""
+        lost = f"; if it is permanently lost: scaler remove-loadbalancer {name} --dead" if name in shared else ""
+        lacks_peers = name in shared and after.batches("sets-peers", "serves-endpoint")
+        update = f"scaler add-loadbalancer {name}" if lacks_peers else command(after, cluster)
         advice[name] = (
             f"its load balancer is left out: it keeps its backends{vip}; as soon as it runs again, update it: "
-            f"{command(after, cluster)}{lost}; cause: {down[name].with_hint.removeprefix(f'{name}: ')}"
+            f"{update}{lost}; cause: {down[name].with_hint.removeprefix(f'{name}: ')}"
         )
     return advice
 

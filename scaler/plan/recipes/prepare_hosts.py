@@ -27,6 +27,14 @@ def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[
     return plan.model_copy(update={"steps": (*plan.steps[:at], spec, *plan.steps[at:])})
 
 
+def extend_step(plan: Plan, needed: Mapping[str, Preparation]) -> Plan:
+    """Return ``plan`` with the ``needed`` preparations beside those that it has."""
+    before = planned(plan)
+    merged = {name: each for name, each in before.items() if each}
+    merged |= {name: merged[name] | each if name in merged else each for name, each in needed.items()}
+    return add_step(plan.model_copy(update={"steps": tuple(s for s in plan.steps if s.step != STEP)}), merged, before)
+
+
 def planned(plan: AnyPlan) -> dict[str, Preparation | None]:
     """Return the preparation of each host that ``plan`` prepares; None for a host that must boot first."""
     return {name: spec.preparations.get(name) for spec in plan.steps if spec.step == STEP for name in spec.hosts}

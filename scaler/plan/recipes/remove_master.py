@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler import assets
 from scaler.errors import GuardError
 from scaler.plan import quorum
 from scaler.plan.plan import Plan, StepSpec
@@ -171,8 +170,10 @@ def refuse_the_last(cluster: Cluster, group: str, leaving: Collection[str], *, j
                 f"{', '.join(sorted(members & set(leaving)))} is the last {what[name]} and cannot be removed"
             )
     balancers = {host.name for host in cluster.loadbalancers}
-    if group == "masters" and balancers and not balancers - set(leaving):
+    replaced = joining and cluster.settings.masters_are_loadbalancers
+    if group == "masters" and balancers and not balancers - set(leaving) and not replaced:
+        staying = next((master.name for master in cluster.masters if master.name not in leaving), "HOST")
         raise GuardError(
             f"{', '.join(sorted(balancers))} is the last load balancer, which would be removed with the master",
-            hint=f"set up another one first; see {assets.page('reference/load-balancers.md')}",
+            hint=f"add another one first: scaler add-loadbalancer {staying}",
         )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import installer
 from scaler.drivers.installer.base import HostChange
 from scaler.gateways import inventory
-from scaler.steps.base import NoUndo
+from scaler.steps.base import NoUndo, without
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -32,6 +32,7 @@ class WriteInventory(NoUndo):
         cluster, group = context.cluster, context.plan.adds_to
         digest = _move(cluster, hosts, group, write=True)
         groups = {group, "etcd"} if group == "masters" and cluster.own_etcd else {group}
+        groups |= {"loadbalancers"} if context.plan.batches("adds-balancer") else set()
         if "etcd" in groups:
             # A later step of this run may remove the only member that there was.
             context.etcd = context.etcd.including(hosts)
@@ -75,6 +76,8 @@ class RemoveFromInventory(NoUndo):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
+        if plan.removes_from == "loadbalancers":
+            return ["Remove the host from the group 'loadbalancers' of the inventory; it keeps its other roles."]
         if plan.dead:
             return ["Delete the host from the inventory."]
         return [f"Move the host from '{plan.removes_from}' to 'standby' in the inventory."]
@@ -82,8 +85,7 @@ class RemoveFromInventory(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the file."""
         cluster = context.cluster
-        dead = [host for host in hosts if host.name in context.plan.dead]
-        existing = context.plan.reachable(hosts)
+        existing, dead = _kept_and_deleted(context.plan, cluster, hosts)
         groups = left_groups(context.plan, cluster)
         digest = inventory.leave(cluster, existing, dead, groups)
         out, lost = {host.name for host in hosts}, {host.name for host in dead}
@@ -103,8 +105,14 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
     names = set(plan.hosts_of("removes-from-inventory"))
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
-        dead = [host for host in hosts if host.name in plan.dead]
-        inventory.leave(cluster, plan.reachable(hosts), dead, left_groups(plan, cluster), write=False)
+        inventory.leave(cluster, *_kept_and_deleted(plan, cluster, hosts), left_groups(plan, cluster), write=False)
+
+
+def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tuple[list[Host], list[Host]]:
+    """Split ``hosts``; a lost load balancer with another role stays, since another command has to remove that role."""
+    others = (*cluster.masters, *cluster.etcd, *cluster.workers) if plan.removes_from == "loadbalancers" else ()
+    deleted = set(plan.dead) - {host.name for host in others}
+    return without(hosts, deleted), [host for host in hosts if host.name in deleted]
 
 
 def left_groups(plan: Plan, cluster: Cluster) -> tuple[str, ...]:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler import assets
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https, on_each
@@ -46,7 +45,7 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
     if not others:
         raise error(
             f"no load balancer can be changed:{causes}",
-            hint=f"repair {names}, or set up a new load balancer; see {assets.page('reference/load-balancers.md')}",
+            hint=f"repair {names}, or set up a new load balancer: scaler add-loadbalancer HOST",
         )
     if why := wait_while(context.clock, lambda: _why_in_use(context, hosts, others), timeout=SECONDS, every=1.0):
         keepalived = " while Keepalived runs on the others" if context.cluster.settings.vip else ""

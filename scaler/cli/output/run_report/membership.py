@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.engine.history import Run
     from scaler.plan.plan import AnyPlan
 
-_ROLES = {"workers": "worker", "masters": "master", "etcd": "etcd member"}
+_ROLES = {"workers": "worker", "masters": "master", "etcd": "etcd member", "loadbalancers": "load balancer"}
 _INCOMPLETE = "incomplete"
 
 

@@ -1,0 +1,1 @@
+"""Plan the addition and the removal of load balancers."""

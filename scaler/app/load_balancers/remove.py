@@ -1,0 +1,131 @@
+"""Remove load balancers, and reset the former ones that set-endpoint has left running."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app.control_plane.balancer_checks import as_preflight_error
+from scaler.app.control_plane.endpoint import addresses_of
+from scaler.app.leaving_hosts import is_silent
+from scaler.app.load_balancers.checks import read_hosts
+from scaler.drivers import lb
+from scaler.errors import GuardError, PreflightError, ScalerError
+from scaler.facts import balancer_host
+from scaler.gateways.ssh import on_each
+from scaler.model.endpoints import is_loopback
+from scaler.model.summaries import host_list, shown
+from scaler.plan.endpoint import find_owner, redundant_endpoint_hint, single_point_warnings
+from scaler.plan.recipes import load_balancers, member_lists
+from scaler.plan.refused import must_be_possible
+from scaler.preflight.balancers import BY_HAND, why_foreign
+from scaler.steps.base import without
+from scaler.steps.load_balancers.backends import clients, driver_of
+from scaler.steps.load_balancers.install import validate_balancers
+from scaler.steps.load_balancers.takeover import must_have_no_clients
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from scaler.app.session import Session
+    from scaler.facts.balancer_host import BalancerFacts
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import Plan
+
+_UNCHANGED = "nothing was changed"
+
+
+def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Callable[[str], None]) -> Plan:
+    """Check the hosts in ``names`` and the remaining load balancers, and return the plan; nothing is changed."""
+    session.require_local_files()
+    cluster = session.cluster
+    must_be_possible(cluster, "remove-loadbalancer")
+    named = {host.name: host for name in names if (host := cluster.host_named(name))}
+    target = cluster.model_copy(update={"loadbalancers": tuple(without(cluster.loadbalancers, named))})
+    members = [host for host in named.values() if host in cluster.loadbalancers]
+    _must_keep_endpoint(target, members)
+    progress("reading the load balancers")
+    facts = _read_leaving(session, list(named.values()), dead=dead)
+    hosts = [host for host in named.values() if host in members or (not dead and facts[host.name].installed)]
+    plan = load_balancers.removal(cluster, hosts, dead=dead)
+    warnings = [each for host in hosts for each in _warnings(cluster, host, facts.get(host.name))]
+    if members:
+        plan = load_balancers.removal(cluster, hosts, dead=dead, sets_peers=_check_remaining(session, target, plan))
+        warnings += member_lists.balancer_warnings(plan, cluster, session.balancers_down) + single_point_warnings(
+            target
+        )
+    absent = tuple(name for name in names if cluster.host_named(name) not in hosts)
+    return plan.model_copy(
+        update={"present": absent, "warnings": tuple(warnings), "skipped": session.skipped_balancers}
+    )
+
+
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Check the hosts again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    return prepare(session, [host.name for host in plan.hosts], dead=bool(plan.dead), progress=progress)
+
+
+def _must_keep_endpoint(target: Cluster, leaving: Sequence[Host]) -> None:
+    settings = target.settings
+    if owner := find_owner(leaving, settings.api_host, addresses_of(settings.api_host)):
+        raise GuardError(
+            f"api_endpoint {settings.api_endpoint} is {owner}'s address", hint=redundant_endpoint_hint(target)
+        )
+    if leaving and not target.loadbalancers:
+        raise GuardError(
+            f"{leaving[-1].name} is the last load balancer and cannot be removed",
+            hint="add another one first: scaler add-loadbalancer HOST",
+        )
+
+
+def _read_leaving(session: Session, hosts: Sequence[Host], *, dead: bool) -> dict[str, BalancerFacts]:
+    """Return the facts of ``hosts``, which must all answer, or be silent if they are ``dead``."""
+    cluster, facts = session.cluster, {}
+    results = on_each(hosts, lambda host: balancer_host.inspect(session.ssh, host, cluster.settings))
+    for host in hosts:
+        found = results[host.name]
+        if isinstance(found, ScalerError) and is_silent(found):
+            if not dead:
+                raise PreflightError(found.message, hint=f"if it is permanently lost, use --dead; {_UNCHANGED}")
+        elif dead:
+            raise PreflightError(f"{host.name} is not dead: SSH answers there", hint=f"leave --dead out; {_UNCHANGED}")
+        elif isinstance(found, ScalerError):
+            raise PreflightError(found.message, hint=found.hint)
+        elif why := why_foreign(cluster, host, found):
+            raise PreflightError(f"{host.name}: {why}", hint=f"{BY_HAND}; {_UNCHANGED}")
+        else:
+            facts[host.name] = found
+    return facts
+
+
+def _check_remaining(session: Session, target: Cluster, plan: Plan) -> bool:
+    """Refuse ``plan`` unless the other load balancers can take all clients; return whether they all are scaler's."""
+    facts, context = read_hosts(session, target, plan), session.context(plan)
+    hosts, vip = without(target.loadbalancers, session.balancers_down), target.settings.vip
+    for host in hosts:
+        why = driver_of(context).probe(clients(context), lb.Balancer(host.name, host))
+        if why or (vip and facts[host.name].installed and "keepalived" not in facts[host.name].running):
+            raise PreflightError(
+                f"{host.name} cannot take over the clients: {why or 'Keepalived does not run there'}",
+                hint=f"repair it first: scaler add-loadbalancer {host.name}; {_UNCHANGED}",
+            )
+    with as_preflight_error():
+        must_have_no_clients(context, {name: ScalerError(f"{name}: SSH does not answer") for name in plan.dead})
+        must_have_no_clients(context, session.balancers_down)
+    own = all(each.installed for each in facts.values())
+    for name, why in validate_balancers(context, target, hosts if own and vip else ()).items():
+        raise PreflightError(f"{name}: {why}", hint=_UNCHANGED)
+    return own
+
+
+def _warnings(cluster: Cluster, host: Host, facts: BalancerFacts | None) -> Iterator[str]:
+    settings = cluster.settings
+    if host in cluster.loadbalancers and not settings.vip:
+        yield f"{host.name}: first make sure that {settings.api_host} no longer leads to {host.address}"
+    if facts is None and settings.vip:
+        yield f"{host.name}: keep it off the network or reinstall it; its Keepalived would take the VIP"
+    if facts and not (settings.vip and host in cluster.loadbalancers):
+        ports, names = facts.ports_of(lb.own_program(settings)), {h.address: h.name for h in cluster.hosts().values()}
+        if peers := [
+            names.get(peer, peer) for port, peer in facts.connections if port in ports and not is_loopback(peer)
+        ]:
+            yield f"{host.name}: its load balancer still has clients: {shown(host_list(peers))}"

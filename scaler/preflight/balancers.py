@@ -1,0 +1,79 @@
+"""Check that scaler can set up a load balancer on a host without breaking another service."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers import lb
+from scaler.model import backend_lines
+from scaler.model.iptables import VRRP, Packet, dropped_by
+from scaler.preflight import Violation, components, firewall
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.facts.balancer_host import BalancerFacts
+    from scaler.model.inventory import Cluster, Host
+
+BY_HAND = "set up or stop the load balancer by hand, then change the group 'loadbalancers' in the inventory"
+_OTHER_HOST = "choose another host for the load balancer (--loadbalancers in set-endpoint)"
+
+
+def why_foreign(cluster: Cluster, host: Host, facts: BalancerFacts) -> str:
+    """Return why a load balancer or Keepalived on ``host`` is not scaler's for ``cluster``; empty if it is."""
+    program, keepalived = lb.own_program(cluster.settings), facts.files.get("keepalived", "")
+    serves = host in cluster.loadbalancers and cluster.settings.api_port in facts.ports
+    if not facts.installed and (serves or facts.ports_of(program)):
+        return (
+            f"{facts.ports[cluster.settings.api_port] if serves else program} is in use, and scaler did not set it up"
+        )
+    if cluster.settings.vip and "vrrp_instance" in keepalived and "scaler-check-api" not in keepalived:
+        return "keepalived is in use, and scaler did not set it up"
+    backends = backend_lines.hosts(facts.files.get(program, ""))
+    if backends and all(backends.isdisjoint(each.aliases) for each in cluster.hosts().values()):
+        return f"{program} serves another cluster ({', '.join(sorted(backends))})"
+    return ""
+
+
+def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Violation]:
+    """Yield each reason why ``host`` cannot be a load balancer of ``target``, which is ``cluster`` after the change."""
+    settings, program, member = target.settings, lb.own_program(target.settings), host in cluster.loadbalancers
+    port, own_ports = settings.api_port, facts.ports_of(program)
+    if why := why_foreign(target.model_copy(update={"loadbalancers": cluster.loadbalancers}), host, facts):
+        same_endpoint = member and settings.api_endpoint == cluster.settings.api_endpoint
+        yield Violation(why, BY_HAND if same_endpoint else f"{_OTHER_HOST}, or disable that service if it is unused")
+        return
+    yield from components.balancer_violations(facts)
+    keepalived = facts.files.get("keepalived", "")
+    other_vip = "scaler-check-api" in keepalived and f" {settings.vip}/" not in keepalived
+    if not member and (other_vip or (own_ports and port not in own_ports)):
+        yield Violation("it still serves a former endpoint", f"reset it first: scaler remove-loadbalancer {host.name}")
+    if port in facts.ports.keys() - own_ports:
+        yield Violation(f"port {port} is in use by {facts.ports[port] or 'another program'}", _OTHER_HOST)
+    elif port == settings.api_server_port and host in target.masters:
+        yield Violation(f"port {port} of a master belongs to its API server", _OTHER_HOST)
+    if settings.vip and "nginx" in facts.running and f"listen {host.address}:{port};" in facts.files["nginx"]:
+        yield Violation(f"nginx listens only at {host.address}, and a reload cannot add the VIP", _OTHER_HOST)
+    yield from _closed_ports(target, host, facts)
+
+
+def _closed_ports(target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Violation]:
+    settings, interface = target.settings, facts.interface_with(host.address)
+    clients = [each.address for each in (*target.masters, *target.workers) if each.name != host.name]
+    peers = [each.address for each in target.loadbalancers if each.name != host.name and settings.vip]
+    if facts.firewalld:
+        yield from firewall.closed_ports(
+            facts.firewalld, interface, {f"{settings.api_port}/tcp": clients, "vrrp": peers}
+        )
+        return
+    address, port = settings.vip or host.address, settings.api_port
+    traffic = {
+        f"TCP port {port}": [Packet(each, address, interface, port) for each in clients],
+        "VRRP (IP protocol 112)": [Packet(each, host.address, interface, protocol=VRRP) for each in peers],
+    }
+    for name, packets in traffic.items():
+        verdicts = ((each, dropped_by(rules, "INPUT", each)) for each in packets for rules in facts.rules.values())
+        if dropped := next((f"from {packet.source}: {rule}" for packet, rule in verdicts if rule), ""):
+            yield Violation(
+                f"its firewall drops {name} {dropped}", "accept it, also in the rules that are loaded at boot"
+            )
