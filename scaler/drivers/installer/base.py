@@ -54,6 +54,8 @@ class ClusterTool:
     commands = ""
     # How to add and remove masters, if scaler cannot.
     control_plane = ""
+    # What to set so that it keeps a new API endpoint, with the fields {host} and {port}.
+    endpoint_advice = ""
 
     def entry(self, change: HostChange) -> tuple[str, Variables]:
         """Return the name and the variables of a host in the inventory."""

@@ -42,6 +42,11 @@ class Kubeasz(ClusterTool):
     name_variable = "k8s_nodename"
     usual_location = "the cluster's file 'hosts' below /etc/kubeasz/clusters"
     commands = "ezctl or kubeasz's playbooks"
+    endpoint_advice = (
+        "before you run ezctl, add {host} to MASTER_CERT_HOSTS in its config.yml, or new certificates lack that name. "
+        "Hosts in [ex_lb] need EX_APISERVER_VIP={host} EX_APISERVER_PORT={port}; "
+        "do not run its step ex-lb on load balancers that scaler has set up"
+    )
 
     def entry(self, change: HostChange) -> tuple[str, Variables]:
         """Return the address of the host, with the name of its Node."""
@@ -112,6 +117,11 @@ class Kubespray(ClusterTool):
     usual_location = "the cluster's inventory.ini or hosts.yaml"
     commands = "cluster.yml, scale.yml, upgrade-cluster.yml or another playbook of kubespray"
     control_plane = "kubespray set up the control plane with kubeadm: use its cluster.yml and remove-node.yml"
+    endpoint_advice = (
+        "before you run a playbook, add {host} to supplementary_addresses_in_ssl_keys in its group_vars. Unless the "
+        "nodes use a local load balancer, also set loadbalancer_apiserver: {{address: {host}, port: {port}}} and "
+        "apiserver_loadbalancer_domain_name: {host}"
+    )
 
     def entry(self, change: HostChange) -> tuple[str, Variables]:
         """Return the name of the host, with its addresses and the name of its etcd member."""
@@ -152,6 +162,10 @@ class Kubeadm(ClusterTool):
         "kubeadm set up the control plane: use kubeadm join --control-plane and kubeadm reset; a master prints the "
         "join command with: kubeadm token create --print-join-command "
         "--certificate-key $(kubeadm init phase upload-certs --upload-certs | tail -n 1)"
+    )
+    endpoint_advice = (
+        "before kubeadm join or upgrade, check that controlPlaneEndpoint has {host} and port {port}, and add the old "
+        "name to apiServer.certSANs: scaler kubectl -- -n kube-system edit configmap kubeadm-config"
     )
 
     def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:

@@ -6,6 +6,7 @@ import ast
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
@@ -18,7 +19,6 @@ from scaler.gateways.local import safe_yaml, text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
 _NULL, _MERGE = "tag:yaml.org,2002:null", "tag:yaml.org,2002:merge"
 _NOT_TEXT = {
@@ -41,6 +41,16 @@ class WrittenVariable(NamedTuple):
     # A node of YAML, or the text in an INI file.
     value: yaml.Node | str
     size: int
+
+    @property
+    def path(self) -> Path:
+        """Return the file of ``place``."""
+        return Path(self.place.rpartition(":")[0])
+
+    @property
+    def line(self) -> int:
+        """Return the line of ``place``, counted from 1."""
+        return int(self.place.rpartition(":")[2])
 
     @property
     def text(self) -> str | None:

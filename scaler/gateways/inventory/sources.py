@@ -113,6 +113,7 @@ class Sources:
             self._add_variables(each, values)
         self.own: dict[str, Any] | None = None
         self.own_places: dict[str, str] = {}
+        self._of_own_file: list[WrittenVariable] = []
         if (directory / OWN_FILE).is_file():
             self._add_own(directory / OWN_FILE, values)
         if (misnamed := (directory / OWN_FILE).with_suffix(".yaml")).exists():
@@ -121,6 +122,11 @@ class Sources:
     def place(self, variable: str, host: str) -> str:
         """Return FILE:LINE where ``host`` gets ``variable`` from; "" if no file shows it."""
         return _last(variable, self._of_hosts.get(host, [])) or self.shared_place(variable, host)
+
+    def definitions(self, variable: str) -> list[WrittenVariable]:
+        """Return each definition of a ``variable`` of the cluster, also one that is overridden."""
+        owners = [*self._of_groups.values(), *self._of_hosts.values()] if self.own is None else [self._of_own_file]
+        return list({each.place: each for written in owners for each in written if each.name == variable}.values())
 
     def shared_place(self, variable: str, host: str) -> str:
         """Return FILE:LINE where ``host`` gets ``variable`` from a group; "" if it does not."""
@@ -158,7 +164,7 @@ class Sources:
     def _add_own(self, path: Path, values: limits.Values) -> None:
         content = text.read(path)
         document = YamlDocument(path, content)
-        found = document.variables(document.root)
+        self._of_own_file = found = document.variables(document.root)
         values.add(found, len(self._members["all"]))
         loaded = safe_yaml.load(path, content, _Variables) or {}
         self.own = {each.name: loaded.get(each.name) for each in found}

@@ -58,7 +58,7 @@ def move(
             _is_written(cluster, file, original, host, ["standby"])
             places = [_place(cluster, file, each) for each in groups]
             # A group with the child group masters gets the hosts from there.
-            places = [place for place in places if masters not in file.keys((*place[:-1], "children"))]
+            places[1:] = [place for place in places[1:] if masters not in file.keys((*place[:-1], "children"))]
             wanted[name] = file.groups_of(name) - {standby} | {place[-2] for place in places}
             _join(file, name, variables, places, standby)
         return wanted

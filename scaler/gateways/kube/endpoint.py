@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -18,6 +19,8 @@ from scaler.gateways.local import text
 from scaler.gateways.local.files import replace
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
     from scaler.model.inventory import Cluster
     from scaler.plan.endpoint import Setting
 
@@ -39,17 +42,29 @@ def change(cluster: Cluster, setting: Setting, old: str, new: str, *, write: boo
 
     A file that has ``new`` already is left alone. Raises InputError if one has another value, or cannot be written.
     """
-    try:
+    with reporting_file_errors():
         path = cluster.settings.admin_kubeconfig
         contents = _with_variable(cluster, old, new) if setting == "api_endpoint" else _with_server(path, old, new)
-        for file in contents:
-            if not os.access(file.resolve().parent, os.W_OK):
-                raise InputError(f"{file.resolve().parent} is not writable, so {file.name} cannot be changed")
         pins.keep(path, [new] if write else ())
-        for file, content in contents.items() if write else ():
-            replace(file, content.encode(text.encoding_of(text.read_bytes(file))))
+        write_files(contents, write=write)
+
+
+def write_files(contents: Mapping[Path, str | bytes], *, write: bool) -> None:
+    """Replace each file, a text in the encoding that the file has. Without ``write``, only check the permissions."""
+    for file in contents:
+        if not os.access(file.resolve().parent, os.W_OK):
+            raise InputError(f"{file.resolve().parent} is not writable, so {file.name} cannot be changed")
+    for file, content in contents.items() if write else ():
+        replace(file, content.encode(text.encoding_of(text.read_bytes(file))) if isinstance(content, str) else content)
+
+
+@contextmanager
+def reporting_file_errors() -> Iterator[None]:
+    """Raise InputError if a file cannot be read or written."""
+    try:
+        yield
     except OSError as e:
-        raise InputError(f"{e.filename or setting} cannot be changed: {e.strerror}") from e
+        raise InputError(f"{e.filename or 'a file with the API endpoint'} cannot be changed: {e.strerror}") from e
 
 
 def files_with_variable(cluster: Cluster) -> list[Path]:

@@ -1,4 +1,4 @@
-"""Restart the pods that read a list of etcd members from a ConfigMap.
+"""Restart the pods that read a changed setting at their start, such as a list of etcd members.
 
 scaler deletes the pods itself: a DaemonSet's own rollout stalls at a node that is down, and OnDelete has none.
 """
@@ -13,14 +13,12 @@ from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import nodes, resources
 from scaler.gateways.timeouts import limit_text
-from scaler.model.etcd_list import RESTART_ANNOTATION
 from scaler.verify.checks import is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from scaler.gateways.kube import JsonObject
-    from scaler.model.etcd_list import EtcdList
     from scaler.steps.base import StepContext
 
 READY_SECONDS = 180.0
@@ -39,22 +37,38 @@ class _Pod(NamedTuple):
     ready: bool
 
 
-class ClientPods:
-    """The pods that have the list in their environment, and that a controller creates again."""
+class PodRestart(NamedTuple):
+    """A restart for the setting ``title``; ``mark`` stores ``until``, the value of RESTART_ANNOTATION.
 
-    def __init__(self, context: StepContext, found: EtcdList) -> None:
-        self._context, self._kube, self._list = context, context.kube, found
+    Unless ``all_required``, only a pod of a DaemonSet stops the restart if it does not return.
+    """
+
+    title: str
+    namespace: str
+    selects: Callable[[JsonObject], bool]
+    mark: Callable[[str | None], None]
+    until: str
+    max_unavailable: int = 1
+    all_required: bool = False
+
+
+class ClientPods:
+    """The pods that read the setting, and that a controller creates again."""
+
+    def __init__(self, context: StepContext, wanted: PodRestart) -> None:
+        self._context, self._kube, self._wanted = context, context.kube, wanted
         self._pods = self._read()
         self._uids = {pod.uid for pod in self._pods}
 
     def restart(self, *, everywhere: bool) -> None:
         """Restart all pods, or those that an earlier run left; stop at a healthy pod that does not return."""
-        until, size = self._list.restart_until, self._list.max_unavailable
+        until, size = self._wanted.until, self._wanted.max_unavailable
         old = [pod for pod in self._pods if everywhere or pod.created <= until]
         # The API server's own times do not depend on this machine's clock.
-        self._mark(max((pod.created for pod in old), default=None))
+        self._wanted.mark(max((pod.created for pod in old), default=None))
         leaving = {host.name for host in self._context.plan.leaving}
-        staying = [pod for pod in self._pods if pod.of_daemonset and pod.node not in leaving]
+        all_required = self._wanted.all_required
+        staying = [pod for pod in self._pods if (pod.of_daemonset or all_required) and pod.node not in leaving]
         # If no restart of an earlier attempt has succeeded, this attempt must not break one more node.
         earlier = [pod for pod in staying if until and pod.created > until]
         failed = [] if any(pod.ready for pod in earlier) else earlier
@@ -65,17 +79,13 @@ class ClientPods:
         for batch in (healthy[:1], *(healthy[at : at + size] for at in range(1, len(healthy), size))):
             self._restart(batch, required=True)
         for pod in old:
-            if pod.ready and (not pod.of_daemonset or pod.node in leaving):
+            if pod.ready and (not (pod.of_daemonset or all_required) or pod.node in leaving):
                 self._restart([pod], required=False)
-        self._mark(None)
-
-    def _mark(self, until: str | None) -> None:
-        changes = {"metadata": {"annotations": {RESTART_ANNOTATION: until}}}
-        self._kube.patch(resources.CONFIG_MAPS, self._list.config_map, changes, namespace=self._list.namespace)
+        self._wanted.mark(None)
 
     def _restart(self, pods: Sequence[_Pod], *, required: bool) -> None:
         """Delete ``pods`` and wait for the new ones; unless they are ``required``, a timeout is only a warning."""
-        context, namespace, waiting = self._context, self._list.namespace, list(pods)
+        context, namespace, waiting = self._context, self._wanted.namespace, list(pods)
         context.fence()
         for pod in pods:
             context.say(f"{pod.node}: restarting pod {pod.name}")
@@ -94,9 +104,9 @@ class ClientPods:
             context.warn(error.with_hint)
 
     def _timeout_error(self, waiting: Sequence[_Pod], seconds: float) -> StepError:
-        first, namespace = waiting[0], self._list.namespace
+        first, namespace = waiting[0], self._wanted.namespace
         which = ", ".join(f"{pod.owner} on {pod.node}" if pod.of_daemonset else pod.owner for pod in waiting)
-        message = f"not Ready {limit_text(seconds)} after the restart for {self._list.title}: {which}"
+        message = f"not Ready {limit_text(seconds)} after the restart for {self._wanted.title}: {which}"
         if first.of_daemonset:
             owner = daemonset.find(self._kube, first.owner, [namespace])
             message += f"; {daemonset.why_not_ready(self._kube, owner, first.node) or 'the old pod has not ended'}"
@@ -124,22 +134,18 @@ class ClientPods:
         return not name or name in self._context.plan.dead or not any(node.ready for node in nodes(self._kube, [name]))
 
     def _read(self, labels: str = "", fields: str = "") -> list[_Pod]:
-        listed = self._kube.get(resources.PODS, namespace=self._list.namespace, labels=labels, fields=fields)
+        listed = self._kube.get(resources.PODS, namespace=self._wanted.namespace, labels=labels, fields=fields)
         return [
             _parse(pod, owner)
             for pod in listed
             for owner in pod["metadata"].get("ownerReferences", ())
-            if owner["kind"] in {"DaemonSet", "ReplicaSet"} and self._reads_list(pod)
+            if owner["kind"] in {"DaemonSet", "ReplicaSet"} and self._is_client(pod)
         ]
 
-    def _reads_list(self, pod: JsonObject) -> bool:
+    def _is_client(self, pod: JsonObject) -> bool:
         if pod["metadata"].get("deletionTimestamp") or pod["status"].get("phase") in {"Succeeded", "Failed"}:
             return False
-        containers = (*pod["spec"].get("initContainers", ()), *pod["spec"].get("containers", ()))
-        sources = (
-            each.get("valueFrom", {}).get("configMapKeyRef", {}) for c in containers for each in c.get("env", ())
-        )
-        return any((each.get("name"), each.get("key")) == (self._list.config_map, self._list.key) for each in sources)
+        return self._wanted.selects(pod)
 
 
 def _parse(pod: JsonObject, owner: JsonObject) -> _Pod:

@@ -6,12 +6,16 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.errors import StepError
-from scaler.steps.etcd.client_pods import ClientPods
+from scaler.gateways.kube import resources
+from scaler.model.etcd_list import RESTART_ANNOTATION
+from scaler.steps.etcd.client_pods import ClientPods, PodRestart
 from scaler.steps.etcd.health import client_url, peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.gateways.kube import JsonObject, Kube
+    from scaler.model.etcd_list import EtcdList
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
@@ -57,7 +61,24 @@ def _update(context: StepContext, leaving: Sequence[Host]) -> None:
     if changed := not found.equals(urls):
         context.note({"etcd_endpoints": sorted(urls), "etcd_endpoints_before": sorted(found.copies[0])})
         driver.set_etcd_list(clients, found, urls)
-    ClientPods(context, found).restart(everywhere=changed)
+    ClientPods(context, _restart_for(context.kube, found)).restart(everywhere=changed)
+
+
+def _restart_for(kube: Kube, found: EtcdList) -> PodRestart:
+    """Return the restart of the pods that have the list in their environment."""
+
+    def reads_list(pod: JsonObject) -> bool:
+        containers = (*pod["spec"].get("initContainers", ()), *pod["spec"].get("containers", ()))
+        sources = (
+            each.get("valueFrom", {}).get("configMapKeyRef", {}) for c in containers for each in c.get("env", ())
+        )
+        return any((each.get("name"), each.get("key")) == (found.config_map, found.key) for each in sources)
+
+    def mark(until: str | None) -> None:
+        changes = {"metadata": {"annotations": {RESTART_ANNOTATION: until}}}
+        kube.patch(resources.CONFIG_MAPS, found.config_map, changes, namespace=found.namespace)
+
+    return PodRestart(found.title, found.namespace, reads_list, mark, found.restart_until, found.max_unavailable)
 
 
 UPDATE_ETCD_CLIENTS = UpdateEtcdClients()

@@ -1,0 +1,58 @@
+"""Give a stored worker model the API endpoint that set-endpoint gives to the running workers."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
+from typing import TYPE_CHECKING
+
+from scaler.facts.scripts.api_clients import CLUSTERS, COMMENT, SERVER
+from scaler.gateways.local import text
+from scaler.install.reference import stored
+from scaler.model.endpoints import is_loopback
+
+if TYPE_CHECKING:
+    import re
+    from collections.abc import Collection
+    from pathlib import Path
+
+    from scaler.model.inventory import Settings
+    from scaler.model.worker_model import WorkerModel
+
+
+def with_server(settings: Settings, former: Collection[str], new: str) -> dict[Path, bytes]:
+    """Return the files of the model that change when ``new`` replaces the ``former`` servers; the index is last."""
+    if (directory := settings.worker_model) is None:
+        return {}
+    model = stored.read(directory)
+    clients = (SERVER.match(f"server: {each.server}") for each in (model.kubelet, model.kube_proxy) if each)
+    # The workers may know the old endpoint by another name.
+    moving = {*former, *(_server(each) for each in clients if each and not _is_local(each[2], model, settings))}
+
+    def move(found: re.Match[str]) -> str:
+        line = found.string[: found.start()].rpartition("\n")[2]
+        stays = found[1] != "https://" or _server(found) not in moving - {new} or COMMENT.search(line)
+        return found[0] if stays else found.string[found.start() : found.start(2)] + new
+
+    kubeconfigs = [stored.local_path(directory, path) for path, each in model.texts.items() if CLUSTERS.search(each)]
+    changed = {}
+    for path in (*kubeconfigs, directory / stored.INDEX):
+        data = text.read_bytes(path)
+        encoding = text.encoding_of(data)
+        content = data.decode(encoding, "surrogateescape")
+        if (edited := SERVER.sub(move, content)) != content:
+            changed[path] = edited.encode(encoding, "surrogateescape")
+    return changed
+
+
+def _server(found: re.Match[str]) -> str:
+    return found[2].lower() + (found[3] or ":443")
+
+
+def _is_local(name: str, model: WorkerModel, settings: Settings) -> bool:
+    """Return whether ``name`` is, on a worker, the worker itself or the address of a Service."""
+    address = next((line.split()[0] for line in model.hosts if name in line.split()), name.strip("[]"))
+    with suppress(ValueError):
+        if any(ip_address(address) in ip_network(each) for each in settings.service_networks):
+            return True
+    return is_loopback(address) or address.startswith("{{")
