@@ -228,7 +228,8 @@ class Tracker:
                 roles = roles_of(cluster, plan.adds_to)
             else:
                 roles = ("etcd",) if "etcd" in joined else ()
-            if roles:
+            # scaler's load balancers are none of the installer's, and a master that stops being one stays a master.
+            if roles and roles != ("loadbalancers",):
                 yield self._change(plan, host, tuple(dict.fromkeys(roles)))
 
     def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> HostChange:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
+from scaler.model.endpoints import join_host_port
 from scaler.model.summaries import host_list
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
 # With more names, one list is faster than a request for each.
 _FEW = 20
-_NOUNS = {"workers": "node", "masters": "master", "etcd": "etcd"}
+_NOUNS = {"workers": "node", "masters": "master", "etcd": "etcd", "loadbalancers": "loadbalancer"}
 
 
 class OutdatedInventoryError(InputError):
@@ -38,12 +39,16 @@ class MissingChange(NamedTuple):
 
 def must_be_current(session: Session, plan: AnyPlan) -> None:
     """Raise an error if the inventory lacks changes of hosts, unless ``plan`` writes just these hosts, or all."""
+    move = plan.endpoint if isinstance(plan, Plan) else None
+    if error := _endpoint_error(session, move.new if move else ""):
+        raise error
     missing = missing_changes(session)
     written = set(plan.hosts_of("adds-to-inventory", "removes-from-inventory"))
     # The hosts of a plan for a number of workers were chosen from the outdated inventory.
     named = isinstance(plan, Plan) and plan.sizing is None
     repairs = named and written and (written >= missing.keys() or {host.name for host in plan.hosts} <= missing.keys())
-    if missing and not repairs:
+    # An inventory that lacks the endpoint too gets that first.
+    if missing and not (repairs or (move and _endpoint_error(session))):
         raise _error(session, missing)
 
 
@@ -54,8 +59,7 @@ def explaining_refusals(session: Session) -> Iterator[None]:
         yield
     except (InputError, PreflightError, GuardError) as e:
         with suppress(ScalerError):
-            if not isinstance(e, OutdatedInventoryError) and (missing := missing_changes(session)):
-                cause = _error(session, missing)
+            if not isinstance(e, OutdatedInventoryError) and (cause := _cause(session)):
                 e.message, e.hint = (
                     f"{cause.message}\n{e.message}",
                     "; otherwise: ".join(filter(None, (cause.hint, e.hint))),
@@ -63,11 +67,60 @@ def explaining_refusals(session: Session) -> Iterator[None]:
         raise
 
 
+def _cause(session: Session) -> OutdatedInventoryError | None:
+    missing = missing_changes(session)
+    return _endpoint_error(session) or (_error(session, missing) if missing else None)
+
+
+def _endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryError | None:
+    """Return the error if the inventory has a former endpoint, and the last one answers and is not ``planned``."""
+    stored = session.shared.stored.values() if session.shared else ()
+    moves = [(each.run, each.summary.endpoint) for each in stored if each.summary.endpoint]
+    present = session.cluster.settings.api_endpoint
+    if not any(move.old == present for _, move in moves):
+        return None
+    run, last = moves[-1]
+    if last.new in {present, planned} or not _answers(session, last.new):
+        return None
+    alone = last.installs_balancers and not last.is_vip
+    command = f"scaler set-endpoint --loadbalancers {','.join(last.balancers)}" if alone else last.command
+    return OutdatedInventoryError(
+        f"{session.cluster.directory} is out of date: run {run} changed api_endpoint from {last.old} to {last.new}",
+        hint=f"git pull; if the change was never pushed, repeat it here: {command}",
+    )
+
+
+def _answers(session: Session, server: str) -> bool:
+    with suppress(ScalerError):
+        return bool(session.kube.at(server).within(5).version())
+    return False
+
+
+def _missing_balancers(session: Session) -> dict[str, MissingChange]:
+    """Return the last change of each load balancer that the inventory lacks, unless the host shows the opposite."""
+    cluster, last = session.cluster, dict[str, MissingChange]()
+    for each in session.shared.stored.values() if session.shared else ():
+        # A new endpoint, and a master that joins or leaves, can change the group too.
+        others = {name for change in each.summary.inventory for name in change.hosts}
+        last = {name: change for name, change in last.items() if name not in others and not each.summary.endpoint}
+        last |= {name: MissingChange(each.run, change) for change in each.summary.balancers for name in change.hosts}
+    known, listed = cluster.hosts(), {host.name for host in cluster.loadbalancers}
+
+    def serves(name: str) -> bool:
+        return name not in known or _answers(session, join_host_port(known[name].address, cluster.settings.api_port))
+
+    return {name: each for name, each in last.items() if (name in listed) != each.change.joins == serves(name)}
+
+
 def missing_changes(session: Session) -> dict[str, MissingChange]:
     """Return the last change of each host that the inventory lacks, and that still holds in the cluster.
 
     People and older releases change clusters without a record, so the record alone proves nothing.
     """
+    return _missing_balancers(session) | _missing_members(session)
+
+
+def _missing_members(session: Session) -> dict[str, MissingChange]:
     last = {
         name: MissingChange(each.run, change)
         for each in (session.shared.stored.values() if session.shared else ())
@@ -105,8 +158,7 @@ def _in_control_plane(session: Session, groups: Mapping[str, str]) -> set[str]:
         own = {name for name in members & known.keys() if peer_url(known[name]) in member.peer_urls}
         found |= set() if member.learner else own | ({member.name} & members)
     for name in (groups.keys() - members) & known.keys():
-        with suppress(ScalerError):
-            session.kube.at(cluster.settings.endpoint_for(known[name], master=True)).within(5).version()
+        if _answers(session, cluster.settings.endpoint_for(known[name], master=True)):
             found.add(name)
     return found
 

@@ -4,19 +4,34 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.git import WorkTree
 from scaler.gateways.local.process import ProcessError
+from scaler.install.reference import stored
 from scaler.model.summaries import host_list, shown
 from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
     from scaler.engine.events import Event
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import Plan
+
+
+def _endpoint_files(cluster: Cluster, planned: Iterable[str]) -> Iterator[Path]:
+    """Yield the files without credentials that this move of the endpoint, or an interrupted one, changes."""
+    with suppress(InputError):
+        yield from endpoint.files_with_variable(cluster)
+    model = cluster.settings.worker_model
+    # All other files of the model that name the endpoint are kubeconfigs.
+    yield from [model / stored.INDEX] if model else []
+    kubeconfigs = [path.resolve() for path in (cluster.settings.admin_kubeconfig, model) if path]
+    yield from (path for path in map(Path, planned) if not any(map(path.resolve().is_relative_to, kubeconfigs)))
 
 
 class Committer:
@@ -32,6 +47,8 @@ class Committer:
         if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):
             with suppress(InputError):
                 files += endpoint.files_with_variable(cluster)
+        if plan.endpoint:
+            files += _endpoint_files(cluster, plan.endpoint.local_files)
         # scaler edits no inventory that is a directory.
         self._files = self._tree.tracked(dict.fromkeys(file.resolve() for file in files if file.is_file()))
         self._run = ""
@@ -52,6 +69,8 @@ class Committer:
     def commit(self) -> str:
         """Commit the files if they have changed, and return the ID of the commit; empty if there is none."""
         changes = ", ".join(words.format(shown(host_list(names))) for words, names in self._changes.items())
+        if (move := self._plan.endpoint) and not self._plan.rolls_back:
+            changes = f"set the API endpoint to {move.new}"
         subject = f"{self._cluster.name}: {changes or 'update the inventory'}"
         message = f"{subject}\n\nScaler-Run: {self._run}\n" if self._run else subject
         try:

@@ -21,6 +21,7 @@ from scaler.gateways.kube import ForbiddenError, InvalidError, journals
 from scaler.gateways.kube.journals import InventoryChange, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
 from scaler.plan.catalog.steps import Tag, has_tag
+from scaler.plan.endpoint_change import EndpointChange
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -43,6 +44,7 @@ _LARGE_BYTES, _LARGE_SECONDS = 1 << 18, 5
 _NAMED_HOSTS = 500
 # The other events are followed by one of these at once.
 _UPLOADED = {"run-started", "step-intent", "step-fact", "undo-intent"}
+_OF_MOVE = {"old", "new", "is_vip", "balancers", "installs_balancers", "on_masters"}
 _REFUSALS = (ForbiddenError, InvalidError)
 
 
@@ -62,12 +64,27 @@ class _SharedForm:
 
     def write(self, kube: Kube, order: datetime, version: str, *, needed: bool) -> StoredJournal:
         """Store the journal in place of its ``version``."""
-        ended, inventory = self.events[-1].kind == "run-ended", tuple(self._inventory())
-        summary = JournalSummary(order=order, events=len(self.events), ended=ended, inventory=inventory)
+        changes = list(self._inventory())
+        summary = JournalSummary(
+            order=order,
+            events=len(self.events),
+            ended=self.events[-1].kind == "run-ended",
+            inventory=tuple(each for each in changes if each.group != "loadbalancers"),
+            balancers=tuple(each for each in changes if each.group == "loadbalancers"),
+            endpoint=self._finished_move(),
+        )
         return journals.write(kube, StoredJournal(self.events[0].run, version, needed, summary), bytes(self.content))
 
     def _completed(self, tag: Tag) -> list[str]:
         return [name for e in self.events if e.kind == "step-done" and has_tag(e.step, tag) for name in e.hosts]
+
+    def _finished_move(self) -> EndpointChange | None:
+        plan = self.events[0].data
+        move = plan.get("endpoint")
+        if not move or move["old"] == move["new"] or plan.get("rolls_back"):
+            return None
+        finished = any(e.kind == "step-done" and e.step == plan["steps"][-1]["step"] for e in self.events)
+        return EndpointChange.model_validate({key: move[key] for key in _OF_MOVE & move.keys()}) if finished else None
 
     def _inventory(self) -> Iterator[InventoryChange]:
         plan, joined = self.events[0].data, self._completed("adds-to-inventory")

@@ -20,6 +20,7 @@ from scaler.gateways.kube import AlreadyExistsError, InvalidError, NotFoundError
 from scaler.gateways.kube.resources import SECRETS
 from scaler.model.base import Value
 from scaler.model.names import NodeName
+from scaler.plan.endpoint_change import EndpointChange
 
 if TYPE_CHECKING:
     from scaler.gateways.kube import JsonObject, Kube
@@ -41,7 +42,7 @@ Moment = Annotated[AwareDatetime, Field(gt=datetime(1000, 1, 1, tzinfo=UTC), lt=
 class InventoryChange(Value):
     """Hosts that a run has written into a group of its inventory, or removed from it."""
 
-    group: Literal["workers", "masters", "etcd"]
+    group: Literal["workers", "masters", "etcd", "loadbalancers"]
     joins: bool
     dead: bool = False
     hosts: tuple[NodeName, ...]
@@ -56,6 +57,9 @@ class JournalSummary(Value):
     events: int = 0
     ended: bool = False
     inventory: tuple[InventoryChange, ...] = ()
+    # Older releases reject a summary with the group loadbalancers in ``inventory``.
+    balancers: tuple[InventoryChange, ...] = ()
+    endpoint: EndpointChange | None = None
 
 
 class StoredJournal(NamedTuple):

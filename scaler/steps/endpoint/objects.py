@@ -197,9 +197,10 @@ def _update(context: StepContext, target: _Object, edit: Callable[[JsonObject], 
 def _hold_rollout(workload: JsonObject) -> JsonObject:
     """Keep a DaemonSet from its own rollout, which may restart many pods at once, and stalls at a node that is down."""
     spec = workload["spec"]
-    workload["metadata"]["annotations"] = {STRATEGY_ANNOTATION: json.dumps(spec.get("updateStrategy"))} | _annotations(
-        workload
-    )
+    # The rollout of a Deployment that was unavailable before is not awaited.
+    if workload["kind"] == "DaemonSet" or workload.get("status", {}).get("availableReplicas"):
+        strategy = {STRATEGY_ANNOTATION: json.dumps(spec.get("updateStrategy"))}
+        workload["metadata"]["annotations"] = strategy | _annotations(workload)
     if workload["kind"] == "DaemonSet":
         spec["updateStrategy"] = {"type": "OnDelete"}
     return workload
