@@ -30,7 +30,7 @@ class WriteInventory(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the file."""
         cluster, group = context.cluster, context.plan.adds_to
-        digest = _move(cluster, hosts, group, write=True)
+        digest = move_hosts(cluster, hosts, group, write=True)
         groups = {group, "etcd"} if group == "masters" and cluster.own_etcd else {group}
         groups |= {"loadbalancers"} if context.plan.batches("adds-balancer") else set()
         if "etcd" in groups:
@@ -52,10 +52,10 @@ def check_additions(plan: Plan, cluster: Cluster) -> None:
     names = set(plan.hosts_of("adds-to-inventory"))
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
-        _move(cluster, hosts, plan.adds_to, write=False)
+        move_hosts(cluster, hosts, plan.adds_to, write=False)
 
 
-def _move(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
+def move_hosts(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
     """Move ``hosts`` to ``group``; in the inventory of an installer, a new host is written as that one needs it."""
     tool = installer.tool_of(cluster)
     if tool is None or not installer.is_shared(cluster, tool):

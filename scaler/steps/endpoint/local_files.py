@@ -16,7 +16,7 @@ from scaler.gateways.local import text
 from scaler.install.reference.endpoint import with_server
 from scaler.model.endpoints import split_host_port
 from scaler.steps.base import FixedDescription, NoUndo, without
-from scaler.steps.cluster.inventory import _move as move_hosts
+from scaler.steps.cluster.inventory import move_hosts
 from scaler.steps.endpoint.edits import change_in
 from scaler.steps.endpoint.references import former_servers, mentions
 
