@@ -8,7 +8,6 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.load_balancers.checks import choose_hosts
-from scaler.drivers.lb import API_SERVER_PORT
 from scaler.errors import GuardError, InputError
 from scaler.model.base import message_of
 from scaler.model.endpoints import join_host_port, split_host_port
@@ -21,8 +20,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 
-# On a master, port 6443 belongs to its API server.
-PORT_ON_MASTERS = 8443
+# New load balancers get the first port that neither an API server nor a node's own load balancer has on their hosts.
+PORTS = (6443, 8443, 16443)
 
 
 class EndpointOptions(NamedTuple):
@@ -80,10 +79,13 @@ def choose(cluster: Cluster, options: EndpointOptions) -> tuple[EndpointChange, 
 
 def _port(cluster: Cluster, hosts: Sequence[Host], vip: str) -> int:
     """Return the port of the load balancers ``hosts``; load balancers that have clients keep their port."""
-    if vip == cluster.settings.vip or any(host in cluster.loadbalancers for host in hosts):
-        return cluster.settings.api_port
-    taken = cluster.settings.api_server_port == API_SERVER_PORT and any(host in cluster.masters for host in hosts)
-    return PORT_ON_MASTERS if taken else API_SERVER_PORT
+    settings = cluster.settings
+    if vip == settings.vip or any(host in cluster.loadbalancers for host in hosts):
+        return settings.api_port
+    on_master = any(host in cluster.masters for host in hosts)
+    return next(
+        port for port in PORTS if not on_master or port not in {settings.api_server_port, settings.local_api_port}
+    )
 
 
 def _balancers_at(cluster: Cluster, endpoint: str) -> Sequence[Host]:
