@@ -16,6 +16,9 @@ from scaler.lab.networks import LabNetwork
 from scaler.lab.roles import LabBalancer
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from scaler.cli.output.report import Report
     from scaler.lab.machine import LabMachine
 
 Name = Annotated[
@@ -63,7 +66,10 @@ def up(
     masters: Annotated[int, typer.Option(min=1, help="Masters m1, m2, …; init uses m1.")] = 1,
     loadbalancers: Annotated[
         int,
-        typer.Option(min=0, help="Load balancers lb1, lb2, …; with --vip and 0 they run on the masters."),
+        typer.Option(
+            min=0,
+            help="Load balancers lb1, lb2, …; with 0, m1 is the API endpoint, or with --vip they run on the masters.",
+        ),
     ] = 1,
     etcd: Annotated[int, typer.Option(min=0, help="etcd hosts e1, e2, …; with 0 etcd runs on the masters.")] = 0,
     loadbalancer: Annotated[
@@ -213,7 +219,7 @@ def up(
         if installer:
             build.ensure(Lab(name), hosts, installer, store, versions, report.say, vip=vip, choices=choices)
             data = {"layout": installer.value, "versions": versions, "hosts": {h.name: str(h.address) for h in hosts}}
-            report.result(data, lambda: typer.echo(build.summary(Lab(name), installer, hosts)))
+            _report_hosts(report, name, data, [build.summary(Lab(name), installer, hosts)])
             return
         directory = inventory.write(Lab(name), hosts, store, versions, shape, given, network)
         data = {
@@ -221,12 +227,20 @@ def up(
             "versions": versions,
             "hosts": {host.name: str(host.address) for host in hosts},
         }
-        report.result(
-            data,
-            lambda: typer.echo(
-                f"lab {name} is up: {', '.join(wanted)}; Kubernetes {versions['kubernetes']}; inventory in {directory}"
-            ),
+        summary = (
+            f"lab {name} is up: {', '.join(wanted)}; Kubernetes {versions['kubernetes']}; inventory in {directory}"
         )
+        _report_hosts(report, name, data, [summary])
+
+
+def _report_hosts(report: Report, name: str, data: Mapping[str, object], lines: list[str]) -> None:
+    """Report ``data`` or ``lines``, with the address that the lab has for a VIP."""
+    from scaler.lab import record
+    from scaler.lab.layout import Lab
+
+    vip = known.vip_address if (known := record.load(Lab(name))) else ""
+    text = "\n".join([*lines, f"address for a VIP: {vip}"] if vip else lines)
+    report.result({**data, "vip_address": vip or None}, lambda: typer.echo(text))
 
 
 @commands.command()
@@ -240,14 +254,11 @@ def status(name: Name = "lab", output: Format = Output.text) -> None:
             host.name: {"address": str(host.address), "running": host.running, "ssh": host.ssh} for host in value.hosts
         }
 
-        def show() -> None:
-            if value.subnet is None:
-                typer.echo(f"there is no lab {name}")
-            for host, facts in hosts.items():
-                state = "answers" if facts["ssh"] else "runs, no ssh" if facts["running"] else "off"
-                typer.echo(f"{host:8} {facts['address']:15} {state}")
-
-        report.result({"name": name, "hosts": hosts}, show)
+        lines = [] if value.subnet else [f"there is no lab {name}"]
+        for host, facts in hosts.items():
+            state = "answers" if facts["ssh"] else "runs, no ssh" if facts["running"] else "off"
+            lines.append(f"{host:8} {facts['address']:15} {state}")
+        _report_hosts(report, name, {"name": name, "hosts": hosts}, lines)
 
 
 @commands.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True})

@@ -37,6 +37,12 @@ class LabRecord(BaseModel):
         """Return the subnet, or its two halves: for more workers, or for SSH. This machine is their router."""
         return tuple(self.subnet.subnets(int(self.subnets > 1 or self.ssh_network)))
 
+    @property
+    def vip_address(self) -> str:
+        """Return the last address of the masters' subnet, which is meant for a VIP; empty if a host has it."""
+        last = self.parts[0][-2]
+        return "" if any(host.address == last for host in self.hosts) else str(last)
+
     def with_hosts(
         self, names: Sequence[str], pythons: Mapping[str, Path] | None = None, vms: Collection[str] = ()
     ) -> LabRecord:

@@ -50,3 +50,11 @@ def test_with_a_network_for_ssh_each_host_has_an_address_in_both_halves(tmp_path
         ("10.213.0.2", "10.213.0.130"),
         ("10.213.0.3", "10.213.0.131"),
     ]
+
+
+@pytest.mark.parametrize(("subnets", "hosts", "vip"), [(1, 252, "10.213.0.254"), (2, 3, "10.213.0.126"), (1, 253, "")])
+def test_the_address_for_a_vip_is_in_the_masters_subnet_and_belongs_to_no_host(
+    tmp_path: Path, subnets: int, hosts: int, vip: str
+) -> None:
+    lab = make(tmp_path).model_copy(update={"subnets": subnets}).with_hosts([f"m{n}" for n in range(hosts)])
+    assert lab.vip_address == vip
