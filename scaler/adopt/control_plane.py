@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading, HostReading
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Cluster, Host, Settings
 
 _EXTERNAL = "set loadbalancer: external and loadbalancer_command"
 
@@ -40,8 +40,13 @@ class FoundBalancers(NamedTuple):
     refusal: CommandObstacle | None = None
 
 
-def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, named: Sequence[Host]) -> FoundBalancers:
-    """Search the cluster's hosts, and those that the operator has ``named``, for load balancers."""
+def inspect(
+    ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, named: Sequence[Host], settings: Settings | None
+) -> FoundBalancers:
+    """Search the cluster's hosts, and those that the operator has ``named``, for load balancers.
+
+    ``settings`` are from the cluster's inventory, if it has one.
+    """
     masters = {host.name: host.address for host in snapshot.masters}
     hosts = {host.name: login.host(host.name, host.address) for host in snapshot.hosts} | {
         host.name: host for host in named
@@ -55,12 +60,14 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, nam
             )
     source = next((f"{path} on {name}" for name, path in files.items()), "no load balancer was found")
     nodes = [host for host in snapshot.hosts if (unit := host.unit("kubelet")) and unit.api]
+    # A load balancer that the kubelet of its master does not use serves only the API endpoint.
+    with_local = files.keys() - {host.name for host in snapshot.masters if _bypasses_balancer(host)}
     local = [
         server
         for host in nodes
-        if (server := node_local_server(snapshot, host)) and (host.name in files or host.name not in masters)
+        if (server := node_local_server(snapshot, host)) and (host.name in with_local or host.name not in masters)
     ]
-    direct = files.keys().isdisjoint(masters) and all(map(_uses_own_server, snapshot.masters))
+    direct = with_local.isdisjoint(masters) and all(map(_uses_own_server, snapshot.masters))
     without = [host.name for host in nodes if host.name not in files and not (direct and host.name in masters)]
     variables = [
         Variable(name="masters_from_reference", value=True, source="another installer set up the control plane"),
@@ -85,12 +92,23 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, nam
     elif address not in {alias for name in (*masters, *balancers) for alias in hosts[name].aliases}:
         if holder := next((name for name in balancers if address in interfaces(ssh, hosts[name])), ""):
             variables.append(Variable(name="vip", value=address, source=f"a second address of {holder}"))
-        elif not named:
+        elif not (named or _is_accepted(endpoint, settings)):
             refusal = CommandObstacle(
                 message=f"the load balancers at {endpoint} are unknown",
                 next=f"adopt the cluster again with --loadbalancer ADDRESS for each HAProxy or nginx, or {_EXTERNAL}",
             )
     return FoundBalancers(tuple(variables), balancers, refusal)
+
+
+def _is_accepted(endpoint: str, settings: Settings | None) -> bool:
+    """Return whether the inventory allows changes of masters behind ``endpoint``, as after set-endpoint --address."""
+    return settings is not None and settings.api_endpoint == endpoint and "add-master" not in settings.refused_commands
+
+
+def _bypasses_balancer(host: HostReading) -> bool:
+    """Return whether the kubelet of a master uses a port of its host at which only the API server listens."""
+    programs = {each.program for each in host.facts.listeners if each.port == api_server_port(host)}
+    return _uses_own_server(host) and programs == {master.APISERVER}
 
 
 def _uses_own_server(host: HostReading) -> bool:

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from scaler.adopt.compare import InventoryDifference
     from scaler.adopt.hosts import Accept
     from scaler.adopt.model import Administrator, HostReading
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Cluster, Host, Settings
 
 APISERVER = "kube-apiserver"
 # At most this many workers are read; all others are in the inventory too.
@@ -55,7 +55,7 @@ SAMPLE = 20
 class Choices(NamedTuple):
     """The operator's options; with ``with_keys`` the keys of the CAs are fetched.
 
-    ``administrator`` is a kubeconfig of this machine.
+    ``administrator`` is a kubeconfig of this machine. ``settings`` are from the inventory that is refreshed.
     """
 
     reference: str = ""
@@ -65,6 +65,7 @@ class Choices(NamedTuple):
     with_secrets: bool = False
     administrator: Administrator | None = None
     installer_inventory: Path | None = None
+    settings: Settings | None = None
 
 
 class Adopted(NamedTuple):
@@ -146,7 +147,7 @@ def refresh(
     listed = {host.connection.address: host.connection for host in (*cluster.hosts().values(), master)}
     login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets, dict(own), listed, passwords)
     named = (*choices.loadbalancers, *(host.address for host in cluster.loadbalancers))
-    choices = choices._replace(loadbalancers=tuple(dict.fromkeys(named)))
+    choices = choices._replace(loadbalancers=tuple(dict.fromkeys(named)), settings=cluster.settings)
     with private_directory() as private:
         # Masters that scaler added have no administrator's kubeconfig.
         with suppress(OSError):
@@ -194,7 +195,8 @@ def _read_cluster(
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
         login = _with_ssh_addresses(login, given, api, master).with_targets({master.address: first.address})
         snapshot, groups, login = _read_hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
-        found = (*variables.discover(name, snapshot), *installer.variables(snapshot, choices.installer_inventory))
+        found = variables.discover(name, snapshot, _working_endpoint(kube, choices.settings))
+        found += tuple(installer.variables(snapshot, choices.installer_inventory))
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
         values = {each.name: each.value for each in found}
         progress("building the worker model")
@@ -207,7 +209,7 @@ def _read_cluster(
             )
         named = _named_load_balancers(ssh, login, snapshot, choices.loadbalancers, known_hosts, accept)
         login = login.with_targets({host.address: host.connection.address for host in named})
-        balancers = control_plane.inspect(ssh, login, snapshot, str(values["api_endpoint"]), named)
+        balancers = control_plane.inspect(ssh, login, snapshot, str(values["api_endpoint"]), named, choices.settings)
         found += balancers.variables
         groups = ({"loadbalancers": balancers.hosts} if balancers.hosts else {}) | groups
         judged = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
@@ -443,6 +445,11 @@ def _etcd_servers(master: HostReading) -> tuple[str, ...]:
     server = master.running(APISERVER)
     setting = server.flag("etcd-servers") if server else None
     return setting.items if setting else ()
+
+
+def _working_endpoint(kube: Kube, settings: Settings | None) -> str:
+    """Return the API endpoint of an existing inventory; empty if it does not answer."""
+    return settings.api_endpoint if settings and not kube.at(settings.api_endpoint).within(5).why_not_ready() else ""
 
 
 def _use_endpoint(path: Path, found: tuple[Variable, ...], kube: Kube) -> None:

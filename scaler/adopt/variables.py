@@ -30,7 +30,7 @@ DEFAULT_SERVICES = "10.0.0.0/24"
 _LOOPBACK = ("https://127.0.0.1:2379", "https://0.0.0.0:2379", "https://[::]:2379", "https://localhost:2379")
 
 
-def discover(name: str, snapshot: ClusterReading) -> tuple[Variable, ...]:
+def discover(name: str, snapshot: ClusterReading, chosen_endpoint: str = "") -> tuple[Variable, ...]:
     """Return all variables of the cluster that is to be called ``name``.
 
     Raises PreflightError if something is missing that no inventory can do without.
@@ -38,7 +38,7 @@ def discover(name: str, snapshot: ClusterReading) -> tuple[Variable, ...]:
     return (
         Variable(name="cluster_name", value=name, source="--name"),
         *_versions(snapshot),
-        endpoint(snapshot),
+        endpoint(snapshot, chosen_endpoint),
         *_port(snapshot.masters[0]),
         *_networks(snapshot),
         *_dns(snapshot),
@@ -50,16 +50,18 @@ def discover(name: str, snapshot: ClusterReading) -> tuple[Variable, ...]:
     )
 
 
-def endpoint(snapshot: ClusterReading) -> Variable:
-    """Return HOST:PORT of the API for this machine and for new nodes."""
+def endpoint(snapshot: ClusterReading, chosen: str = "") -> Variable:
+    """Return HOST:PORT of the API for this machine and for new nodes; ``chosen`` counts if no kubelet needs another."""
     first = snapshot.masters[0]
-    fallback = join_host_port(first.address, api_server_port(first))
+    fallback = chosen or join_host_port(first.address, api_server_port(first))
     for host in (*snapshot.workers, *snapshot.masters):
         unit = host.unit("kubelet")
         if unit is None or unit.api is None:
             continue
         server, port = endpoint_of(unit.api.server)
         source = f"{unit.api.path} on {host.name}"
+        if chosen and host in snapshot.masters and server in {host.name, host.address}:
+            continue
         if not node_local_server(snapshot, host):
             return Variable(name="api_endpoint", value=join_host_port(server, port), source=source)
         behind = next((each for each in host.facts.listeners if each.port == port and is_loopback(each.address)), None)

@@ -206,6 +206,8 @@ class Hosts(FakeSsh):
             "hostname": name,
             "machine_id": name,
             "proxy_mode": self.guide.proxy,
+            "listeners": [{"address": "::", "port": self.guide.port, "program": "kube-apiserver", "unit": ""}]
+            * (name == "m1" and bool(self.guide.masters_server)),
             "certificates": {path: [pem] for path, pem in self._ssl.items() if "key" not in path},
             "administrators": [{"path": "/root/.kube/config", "text": self._admin}],
         }

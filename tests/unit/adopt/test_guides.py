@@ -226,3 +226,45 @@ def test_masters_that_differ_are_an_obstacle(tmp_path: Path) -> None:
     plane.machines["m2"].variables = {"kube_apiserver_extra_args": {"oidc-groups-prefix": "a"}}
     found = checks.with_obstacles(plane.session(), commands.judge(readings.cluster(), etcd=True), Workers())
     assert [each.name for each in found if "--oidc-groups-prefix" in each.why] == ["add-master", "replace-master"]
+
+
+SINGLE = replace(OPT, server=f"{M1}:6443", masters_server=f"{M1}:6443", balancers=())
+
+
+@pytest.mark.parametrize("kind", ["vip", "address"])
+@pytest.mark.parametrize(
+    "guide",
+    [
+        pytest.param(replace(SINGLE, masters_server="127.0.0.1:6443"), id="the master uses loopback"),
+        pytest.param(replace(SINGLE, nodes=("m1",)), id="no workers"),
+        pytest.param(KUBEASZ, id="local load balancers"),
+    ],
+)
+def test_refresh_finds_no_difference_after_the_endpoint_has_moved(
+    start: Any, tmp_path: Path, guide: Guide, kind: str
+) -> None:
+    start(guide)
+    adopt()
+    endpoint, directory = f"{VIP}:8443", tmp_path / "prod"
+    for path in directory.rglob("*.yml"):
+        path.write_text(path.read_text().replace(f"{M1}:6443", endpoint))
+    if kind == "vip":
+        guide = replace(guide, balancers=(*guide.balancers, "m1"))
+        with (directory / "group_vars/all.yml").open("a") as variables:
+            variables.write(f"vip: {VIP}\nmasters_are_loadbalancers: true\n")
+        listed = yaml.safe_load((directory / "hosts.yml").read_text())
+        listed["all"]["children"]["loadbalancers"] = {"hosts": {"m1": None}}
+        (directory / "hosts.yml").write_text(yaml.safe_dump(listed))
+    start(replace(guide, server=guide.server.replace(f"{M1}:6443", endpoint)))
+    assert scaler("adopt", "--refresh", "--name=prod")["differences"] == []
+
+
+def test_refresh_reports_workers_that_use_another_endpoint(start: Any, tmp_path: Path) -> None:
+    start(SINGLE)
+    adopt()
+    path = tmp_path / "prod/group_vars/all.yml"
+    path.write_text(path.read_text().replace(f"{M1}:6443", f"{VIP}:8443"))
+    output = CliRunner().invoke(app, ["adopt", "--refresh", "--name=prod", "--output=json"]).stdout
+    assert [(each["what"], each["cluster"]) for each in json.loads(output)["data"]["differences"]] == [
+        ("api_endpoint", f"{M1}:6443")
+    ]
