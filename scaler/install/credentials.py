@@ -82,7 +82,9 @@ def _check_prepared(cluster: Cluster, host: Host, now: datetime) -> None:
             if not (prepared / f"{name}.key").is_file():
                 raise InputError(f"{prepared / name}.key is missing", hint="add the key, or delete its certificate")
             must_be_private(prepared / f"{name}.key")
-            wanted = (*subject.dns, *subject.addresses)
+            wanted = (
+                required_apiserver_names(cluster, host) if name == "apiserver" else (*subject.dns, *subject.addresses)
+            )
             check_leaf(str(prepared / name), read_pair(prepared, name), ca.certificate, wanted, now)
 
 
@@ -123,6 +125,12 @@ def apiserver_subject(cluster: Cluster, host: Host) -> CertificateSubject:
     balancers = (name for balancer in cluster.loadbalancers for name in (balancer.name, balancer.address))
     own = CertificateSubject("kube-apiserver", dns=dns, addresses=(host.address, service_ip, "127.0.0.1"))
     return _with_names(own, (settings.api_host, *balancers, *settings.kube_apiserver_cert_sans))
+
+
+def required_apiserver_names(cluster: Cluster, host: Host) -> tuple[str, ...]:
+    """Return the names that the API server on ``host`` needs. Load balancers may be newer than its certificate."""
+    subject = apiserver_subject(cluster.model_copy(update={"loadbalancers": ()}), host)
+    return (*subject.dns, *subject.addresses)
 
 
 def etcd_subject(host: Host, names: Iterable[str] = ()) -> CertificateSubject:

@@ -287,13 +287,13 @@ class TemplateMasters(MasterInstaller):
 
     def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
         """Return the SANs that follow from the inventory; a certificate that the operator provided may lack some."""
-        subjects = {}
+        names: dict[str, Sequence[str]] = {}
         if group == "etcd" or cluster.own_etcd:
             member = credentials.etcd_subject(host, cluster.settings.etcd_cert_sans)
-            subjects = {f"{PKI}/server.crt": member, f"{PKI}/peer.crt": member}
+            names = dict.fromkeys((f"{PKI}/server.crt", f"{PKI}/peer.crt"), (*member.dns, *member.addresses))
         if group == "masters":
-            subjects["/etc/kubernetes/pki/apiserver.crt"] = credentials.apiserver_subject(cluster, host)
-        return {path: (*subject.dns, *subject.addresses) for path, subject in subjects.items()}
+            names["/etc/kubernetes/pki/apiserver.crt"] = self.api_server_names(cluster, host)
+        return names
 
     def etcd_tls(self, *, peer: bool) -> dict[str, str]:
         """Return the paths at which scaler's roles install etcd's peer or client credentials."""
@@ -304,9 +304,8 @@ class TemplateMasters(MasterInstaller):
         return host.name
 
     def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
-        """Return all SANs that the inventory gives the API server's certificate."""
-        subject = credentials.apiserver_subject(cluster, host)
-        return (*subject.dns, *subject.addresses)
+        """Return the SANs that the inventory requires of the API server's certificate."""
+        return credentials.required_apiserver_names(cluster, host)
 
     def readyz_error(self, response: https.HttpResponse) -> str:
         """Count a refused anonymous request as an error: scaler's load balancers check /readyz without credentials."""

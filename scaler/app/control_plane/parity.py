@@ -117,10 +117,14 @@ class RunningHosts:
 
     def _name_warnings(self) -> Iterator[str]:
         cluster, shared = self._session.cluster, self._comparison.shared_names()
+        # Running masters do not get the names of later load balancers, only the endpoint's name.
+        optional = {name for host in cluster.loadbalancers for name in host.aliases} - {cluster.settings.api_host}
         for setup in self._setups:
             own = self._comparison.shared_names([setup])
             for flag, component in compare.SERVING.items():
-                missing = sorted({*shared[flag], *credentials.extra_sans(cluster, flag)} - set(own[flag]))
+                missing = sorted(
+                    {*(set(shared[flag]) - optional), *credentials.extra_sans(cluster, flag)} - set(own[flag])
+                )
                 if own[flag] and missing:
                     yield (
                         f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "

@@ -296,7 +296,8 @@ class Collector:
         servers = " ".join(each["server"] for each in self.kubeconfigs.values())
         local = re.findall(r"//(?:127[\d.]+|localhost|\[::1\]):(\d+)", servers)
         for each, owners in listeners().items() if local else ():
-            for owner in owners if str(each.port) in local else ():
+            address = ipaddress.ip_address(each.address)
+            for owner in owners if str(each.port) in local and (address.is_loopback or address.is_unspecified) else ():
                 if owner.on_host() and owner.unit() and not re.search("worker process|kube-apiserver", owner.argv[0]):
                     self.add_service(owner)
 

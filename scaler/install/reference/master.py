@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
 from scaler.gateways.ssh.addresses import ipv6_addresses, node_ip6
 from scaler.install.reference.component_files import find
 from scaler.model.endpoints import join_host_port
+from scaler.model.names import is_address
 from scaler.model.setting_lines import with_address, with_word
+from scaler.model.worker_model import placeholder
 from scaler.pki.certificates import alternative_names
 
 if TYPE_CHECKING:
@@ -19,6 +22,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.install.reference.component_files import ComponentFiles
     from scaler.model.inventory import Host
+    from scaler.model.worker_model import WorkerModel
 
 ETCD, APISERVER = "etcd", "kube-apiserver"
 CONTROL_PLANE = (APISERVER, "kube-controller-manager", "kube-scheduler")
@@ -147,6 +151,24 @@ def read(
             hint=f"change that on {host.name}, or add hosts with the cluster's own installer; nothing was changed",
         )
     return part
+
+
+def with_own_server(text: str, reference: Host, address: str) -> str:
+    """Return a URL, a kubeconfig or a --master flag with ``address`` in place of the API server of ``reference``."""
+    names = (
+        re.escape(name) if is_address(name) else rf"{re.escape(name.partition('.')[0])}(?:\.[\w.-]*)?"
+        for name in reference.aliases
+    )
+    server = rf"""(?i)((?:^|\bserver"?:\s*|--master[= ]+)["']?https://)\[?(?:{"|".join(names)})\]?:6443\b"""
+    return re.sub(server, lambda found: found[1] + join_host_port(address, 6443), text)
+
+
+def node_with_own_server(model: WorkerModel, reference: Host) -> WorkerModel:
+    """Return the model of the node on the master ``reference``, so that no copy uses the reference's API server."""
+    own = partial(with_own_server, reference=reference, address=placeholder("node_ip"))
+    clients = {"kubelet": model.kubelet, "kube_proxy": model.kube_proxy}
+    moved = {name: each.model_copy(update={"server": own(each.server)}) for name, each in clients.items() if each}
+    return model.model_copy(update={**moved, "texts": {path: own(text) for path, text in model.texts.items()}})
 
 
 def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:

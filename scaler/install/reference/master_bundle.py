@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler.install.reference import binaries
+from scaler.install.reference.master import with_own_server
 from scaler.model import setting_lines
 from scaler.model.endpoints import join_host_port
 
@@ -99,4 +100,5 @@ def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -
 
 def with_address(part: Part, host: Host) -> dict[str, str]:
     """Return the files of ``part`` with the address of ``host``."""
-    return {path: part.replace_addresses(part.setup.text(path), host) for path in part.setup.files}
+    texts = {path: part.replace_addresses(part.setup.text(path), host) for path in part.setup.files}
+    return texts | {path: with_own_server(texts[path], part.host, host.address) for path in texts.keys() - part.shared}

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
+from scaler.install.reference.master import with_own_server
 from scaler.pki import alike, bundles
 from scaler.pki.certificates import Pair, check_ca
 
@@ -124,5 +125,6 @@ def issue(
         for path, config in part.setup.kubeconfigs.items():
             if path in cas:
                 user = kubeconfig.embedded_user(*alike.issue(config.certificate, cas[path], renamed, now))
-                files[path] = kubeconfig.render(renamed(config.server), ca_data, user)
+                server = renamed(with_own_server(config.server, part.host, host.address))
+                files[path] = kubeconfig.render(server, ca_data, user)
     return files

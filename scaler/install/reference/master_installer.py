@@ -265,9 +265,10 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
         must_be_private(path)
     cas = master_credentials.find_ca_keys(parts, settings.pki_dir, map(text.read, keys), now)
     ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
+    # The reference lacks the endpoint's name if it was off during set-endpoint.
+    names = {**addition.names, "--tls-cert-file": (*addition.names.get("--tls-cert-file", ()), settings.api_host)}
     issued = {
-        host.name: master_credentials.issue(parts, cas, host, ca_data, now, names=addition.names)
-        for host in addition.hosts
+        host.name: master_credentials.issue(parts, cas, host, ca_data, now, names=names) for host in addition.hosts
     }
     return master_bundle.Reference(parts, issued, addition.quota)
 
@@ -292,6 +293,7 @@ def _prepare_node(
     original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
     common = "\n".join(worker_model.texts.values() if worker_model else ()).split("\n")
     model = build([original], control_plane.from_flags([flags], network_daemonset=daemonset), node.name, common)
+    model = master.node_with_own_server(model, part.host)
     _check_kubelet_user(session.kube, part, model)
     source = workers.copy_from_node(session, model, state, original, progress)
     renews = permissions.may_renew(session.kube, hosts[0].name)

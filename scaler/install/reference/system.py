@@ -29,6 +29,9 @@ IDENTITY = re.compile(
     r"|.*\.(pid|log([.-]\d+)*(\.(gz|xz|bz2|zst))?)$"
 )
 _GENERATED = re.compile(r"/etc/(alternatives|ssl/certs|pki/ca-trust/extracted|cni|kubeasz)/")
+# scaler installs its own load balancer on each host that needs it. Only that HAProxy has the drop-in.
+_BALANCER_DROP_IN = "/etc/systemd/system/haproxy.service.d/scaler.conf"
+_BALANCER = (_BALANCER_DROP_IN, "/etc/haproxy", "/etc/keepalived", "haproxy.service", "keepalived.service")
 _MAX_LISTED_PATHS = 20
 
 
@@ -94,7 +97,7 @@ def _paths_to_compare(system: System, known: Collection[str]) -> list[str]:
 
     A file is known by its path, by a parent directory, or by its name, like the link that enables a known unit.
     """
-    names = set(known)
+    names = {*known, *(_BALANCER if _BALANCER_DROP_IN in system.files else ())}
     return [
         str(path)
         for path in map(PurePosixPath, system.files)

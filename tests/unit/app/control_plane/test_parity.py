@@ -14,6 +14,7 @@ import yaml
 
 from scaler.app.control_plane import add
 from scaler.errors import GuardError, PreflightError, StepError
+from scaler.gateways.local.files import write_atomically
 from scaler.install.credentials import apiserver_subject, read_pair
 from scaler.model import profiles
 from scaler.model.inventory import Settings
@@ -23,6 +24,7 @@ from scaler.steps.control_plane import stage_master, start_control_plane, valida
 from scaler.steps.etcd import learner, promote
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import FakeControlPlane
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from scaler.plan.plan import Plan
@@ -325,3 +327,24 @@ def test_what_runs_is_compared_again_before_the_promotion_and_before_it_becomes_
     plane.machines["m2"].files |= drop_in("kube-scheduler", "Environment=GOGC=1")
     failures = start_control_plane.START_CONTROL_PLANE.apply(plane.context, [M2])
     assert "kube-scheduler GOGC: m1 does not set it, m2 has 1" in failures["m2"]
+
+
+def test_a_prepared_certificate_needs_no_name_of_a_later_load_balancer(plane: FakeControlPlane) -> None:
+    for name in ("m1", "m2"):
+        subject = apiserver_subject(plane.context.cluster.model_copy(update={"loadbalancers": ()}), plane.host(name))
+        pair = issue(read_pair(plane.settings.pki_dir, "ca"), subject, [SERVER], BEGIN)
+        if name == "m1":
+            plane.machines[name].files[CERTIFICATE] = pair.certificate.decode()
+    for suffix, content in zip(("crt", "key"), pair, strict=True):
+        write_atomically(plane.settings.pki_dir / f"hosts/m2/apiserver.{suffix}", content, mode=0o600)
+    assert not plan(plane).empty
+    assert stage_master.STAGE_MASTER.apply(plane.context, [M2]) == {}
+    assert validate_apiserver.VALIDATE_APISERVER.apply(plane.context, [M2]) == {}
+
+
+def test_a_master_that_is_older_than_a_load_balancer_causes_no_warning(tmp_path: Path) -> None:
+    plane = FakeControlPlane(tmp_path, "m3", masters=2)
+    subject = apiserver_subject(plane.context.cluster.model_copy(update={"loadbalancers": ()}), plane.host("m1"))
+    pair = issue(read_pair(plane.settings.pki_dir, "ca"), subject, [SERVER], BEGIN)
+    plane.machines["m1"].files[CERTIFICATE] = pair.certificate.decode()
+    assert naming("m1", "--tls-cert-file") not in plan(plane).warnings

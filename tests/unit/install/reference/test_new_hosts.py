@@ -179,3 +179,12 @@ def test_the_plan_names_the_host_name_and_each_file_that_stays_different(tmp_pat
     assert files.partition(";")[0].endswith(f"missing or differ on new: /{path}")
     assert ("scaler adopt --refresh" in files) is ("modprobe" in path)
     assert ("CA's private key" in files) is path.endswith("ca-key.pem")
+
+
+def test_only_a_load_balancer_of_the_operator_is_named_as_not_copied(tmp_path: Path) -> None:
+    files = ("haproxy/haproxy.cfg", "keepalived/keepalived.conf", "systemd/system/a.wants/haproxy.service", "hostname")
+    write(tmp_path / "n1/etc", dict.fromkeys(files, "n1"))
+    write(tmp_path / "new/etc", {"hostname": "new"})
+    assert compared(tmp_path) == [naming("/etc/haproxy/haproxy.cfg")]
+    write(tmp_path / "n1/etc", {"systemd/system/haproxy.service.d/scaler.conf": "[Service]"})
+    assert compared(tmp_path) == []
