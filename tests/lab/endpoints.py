@@ -154,10 +154,10 @@ class MovingCluster:
         spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": agent}}
         self.kube.apply(
             [
-                _object("ConfigMap", "kube-public", "cluster-info", data={"kubeconfig": text}),
-                _object("ConfigMap", "kube-system", "kube-proxy", data={"kubeconfig.conf": text}),
-                _object("DaemonSet", "kube-system", AGENT, apiVersion="apps/v1", spec=spec),
-                *(_object("Pod", "default", name, spec=pod | {"nodeName": name}) for name in WORKERS),
+                manifest("ConfigMap", "kube-public", "cluster-info", data={"kubeconfig": text}),
+                manifest("ConfigMap", "kube-system", "kube-proxy", data={"kubeconfig.conf": text}),
+                manifest("DaemonSet", "kube-system", AGENT, apiVersion="apps/v1", spec=spec),
+                *(manifest("Pod", "default", name, spec=pod | {"nodeName": name}) for name in WORKERS),
             ]
         )
         self.kubectl("wait", "--for=condition=Ready", "--timeout=180s", "pod", *WORKERS)
@@ -173,7 +173,7 @@ class MovingCluster:
         return [" ".join(re.findall(r"(?m)(?:^api_endpoint: \W?|server: https://)([\d.:]+)", text)) for text in texts]
 
 
-def _object(kind: str, namespace: str, name: str, **fields: object) -> dict[str, Any]:
+def manifest(kind: str, namespace: str, name: str, **fields: object) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": namespace}, **fields}
 
 

@@ -61,8 +61,9 @@ def test_a_master_that_a_worker_uses_directly_leaves_only_once_the_worker_is_mov
     assert refused["exit_code"] == 5, refused
     assert all(f"of {WORKER}: {file} has server: https://{m2}:6443" in refused["error"]["message"] for file in FILES)
     # What it says to do is what helps.
-    command = refused["error"]["hint"].partition(f"on {WORKER}: ")[2].partition("; then")[0]
-    worker.exec(["sh", "-c", command])
+    command = refused["error"]["hint"].partition(": scaler ")[2].partition("; then")[0]
+    moved = two.scaler(*command.split(), "--yes")
+    assert moved.status == 0, moved.out + moved.err
     assert read(two, *LEAVES)["exit_code"] == 0
 
 

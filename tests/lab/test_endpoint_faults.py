@@ -6,6 +6,7 @@ The cluster is built once. Each test begins at the endpoint that the test before
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import shutil
 from contextlib import contextmanager
@@ -13,8 +14,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.lab.images import BUSYBOX_TAG
 from tests.lab.conftest import create_hosts
-from tests.lab.endpoints import MASTERS, NAME, WITHOUT_BALANCER, WORKERS, MovingCluster, own_cluster
+from tests.lab.endpoints import MASTERS, NAME, WITHOUT_BALANCER, WORKERS, MovingCluster, manifest, own_cluster
 from tests.lab.masters import differences, read_until
 from tests.lab.writing import FULL, writing
 from tests.messages import naming
@@ -26,6 +28,7 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
 NODES = (*MASTERS, *WORKERS)
+SYSTEM = "--namespace=kube-system"
 KILLS = [
     ("step-done", "endpoint_name_added"),
     ("step-done", "endpoint_balancers_installed"),
@@ -144,8 +147,37 @@ def test_one_load_balancer_gets_a_vip_and_loses_no_write(cluster: MovingCluster)
     assert (status["problems"], status.get("single_point_of_failure")) == ([], None)
 
 
-def test_the_endpoint_moves_back_to_a_master(cluster: MovingCluster) -> None:
+def create_clients(cluster: MovingCluster, data: dict[str, str]) -> list[str]:
+    """Create workloads with the variables ``data``, as networks without kube-proxy have them; return their names."""
+    shared = {"envFrom": [{"configMapRef": {"name": "api"}}]}
+    literal = {"env": [{"name": name, "value": value} for name, value in data.items()]}
+    workloads = (
+        ("DaemonSet", "shared", shared),
+        ("DaemonSet", "literal", literal),
+        ("Deployment", "operator", literal),
+    )
+    cluster.kube.apply([manifest("ConfigMap", each, "api", data=data) for each in ("default", "kube-system")])
+    for kind, name, variables in workloads:
+        main = {"name": "main", "image": BUSYBOX_TAG, "command": ["sleep", "86400"], **variables}
+        labels, pod = {"client": name}, {"containers": [main], "terminationGracePeriodSeconds": 1}
+        spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
+        cluster.kube.apply([manifest(kind, "kube-system", name, apiVersion="apps/v1", spec=spec)])
+        cluster.kubectl("rollout", "status", SYSTEM, "--timeout=180s", kind, name)
+    return [f"{kind}/{name}" for kind, name, _ in workloads]
+
+
+def test_the_endpoint_moves_back_to_a_master_with_the_pods_that_name_it(cluster: MovingCluster) -> None:
+    old = cluster.named_endpoints()[0].partition(":")[0]
+    data = {"KUBERNETES_SERVICE_HOST": old, "KUBERNETES_SERVICE_PORT": "6443", "etcd_endpoints": f"https://{old}:2379"}
+    clients = create_clients(cluster, data)
     later = cluster.does("set-endpoint", "--address", cluster.server("m1"), "--yes")["later"]
+    pods = [name for name in cluster.containers() if name.startswith(("shared-", "literal-", "operator-"))]
+    moved = [str(cluster.hosts["m1"].address), "6443", data["etcd_endpoints"]]
+    line = "echo " + " ".join(f"${name}" for name in data)
+    assert [cluster.kubectl("exec", SYSTEM, pod, "--", "sh", "-c", line).split() for pod in pods] == [moved] * 5
+    assert json.loads(cluster.kubectl("get", "configmap/api", "-o=jsonpath={.data}")) == data
+    assert re.findall("OnDelete|scaler.dev/", cluster.kubectl("get", SYSTEM, *clients, "-o=json")) == []
+    assert not cluster.does("set-endpoint", "--address", cluster.server("m1"), "--yes")["changed"]
     for name in ("lb1", "lb2"):
         follow(cluster, later[name])
         assert cluster.pids(name, "haproxy", "keepalived") == []
