@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -48,7 +49,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def run(cluster: Cluster, command: str, code: int = 0) -> str:
     done = cluster.scaler(*command.split(), "--cluster", NAME, "--yes")
-    print(f"$ scaler {command}\n{done.out}{done.err}")
+    sys.stdout.write(f"$ scaler {command}\n{done.out}{done.err}")
     assert done.status == code
     return done.out + done.err
 
