@@ -56,6 +56,10 @@ class HostKubeconfigs(Value):
     unfinished: bool
     pending: tuple[str, ...]
 
+    def uses(self, endpoint: str) -> bool:
+        """Return whether a kubeconfig has the server HOST:PORT."""
+        return any(server.endpoint == endpoint for file in self.files.values() for server in file.servers)
+
     def edits(self, cluster: Cluster, host: Host, change: EndpointChange) -> list[TextEdit]:
         """Return the edits that move ``host`` to the new endpoint."""
         known = {change.old, *(cluster.settings.endpoint_for(master, master=True) for master in cluster.masters)}

@@ -28,7 +28,7 @@ class EndpointChange(Value):
     installs_balancers: bool = False
     # Later masters become load balancers too.
     on_masters: bool = False
-    # An earlier run has passed the point of no return.
+    # The new endpoint may have clients that a rollback would not move back.
     confirmed: bool = False
     # The hosts whose container runtime may restart with a component.
     runtime_restarts: tuple[NodeName, ...] = ()

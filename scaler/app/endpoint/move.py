@@ -19,7 +19,7 @@ from scaler.steps.endpoint.objects import find_objects
 from scaler.steps.load_balancers.backends import read_backends
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
@@ -36,17 +36,18 @@ def prepare(
     away = masters.connect(session)
     if wanted.on_masters and wanted.installs_balancers:
         wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in without(hosts, away))})
-    change = unfinished.find_change(cluster, wanted) or wanted
+    earlier, change = unfinished.continued(cluster, wanted)
     if change.old == change.new:
         _must_keep_balancers(cluster, change)
     update = {"away": away, "runtime_restarts": tuple(cluster.hosts()) if allow_runtime_restart else ()}
-    return _plan(session, change.model_copy(update=update), hosts, progress)
+    plan = _plan(session, change.model_copy(update=update), hosts, progress, first=not earlier)
+    return plan.model_copy(update={"resumes": earlier})
 
 
 def replan(session: Session, intended: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Return the plan for the rest of the ``intended`` move."""
     change, away = change_in(intended), masters.connect(session)
-    change = unfinished.find_change(session.cluster, change) or change
+    _, change = unfinished.continued(session.cluster, change)
     if (present := session.cluster.settings.api_endpoint) not in {change.old, change.new}:
         raise InputError(f"that run began at {change.old}, and api_endpoint is {present} now", hint="scaler runs list")
     return _plan(session, change.model_copy(update={"away": away}), intended.hosts, progress)
@@ -63,14 +64,26 @@ def _must_keep_balancers(cluster: Cluster, change: EndpointChange) -> None:
         )
 
 
-def _plan(session: Session, change: EndpointChange, new_hosts: Sequence[Host], progress: Callable[[str], None]) -> Plan:
+def _plan(
+    session: Session,
+    change: EndpointChange,
+    new_hosts: Sequence[Host],
+    progress: Callable[[str], None],
+    *,
+    first: bool = False,
+) -> Plan:
     cluster = session.cluster
     serving = without(cluster.masters, change.away)
     progress("reading the certificates of " + host_list(master.name for master in serving))
     lacking = masters.without_name(session, serving, change)
     nodes = [*cluster.working(), *serving]
     progress("reading the kubeconfigs of " + host_list(host.name for host in nodes))
-    change, interrupted = _with_hosts(session, change, nodes)
+    results = on_each(nodes, partial(facts.inspect, session.ssh))
+    read = {name: each for name, each in results.items() if not isinstance(each, ScalerError)}
+    interrupted = [name for name, each in read.items() if each.unfinished]
+    change = _with_hosts(cluster, change, nodes, results)
+    if first and any(each.uses(change.new) for each in read.values()):
+        change = change.model_copy(update={"confirmed": True})
     objects, workloads, warnings = find_objects(session.kube, cluster, change)
     files = changed_files(cluster, change, new_hosts)
     change = change.model_copy(update={"objects": objects, "workloads": workloads, "local_files": files})
@@ -78,7 +91,7 @@ def _plan(session: Session, change: EndpointChange, new_hosts: Sequence[Host], p
     balancers = after.loadbalancers if change.installs_balancers else ()
     new_backends = _missing_backends(session, change)
     changed = {*lacking, *change.restarts, *interrupted, *new_backends}
-    if changed or objects or workloads or files or change.old != change.new:
+    if changed or objects or workloads or files or change.old != change.new or not first:
         # The masters are in each run of a move, and so link the runs for a rollback.
         changed |= {master.name for master in serving}
     hosts = {host.name: host for host in (*(each for each in nodes if each.name in changed), *balancers)}
@@ -94,16 +107,19 @@ def _plan(session: Session, change: EndpointChange, new_hosts: Sequence[Host], p
     return with_checks(session, after, plan, progress=progress) if balancers else session.with_balancers(plan)
 
 
-def _with_hosts(session: Session, change: EndpointChange, nodes: Sequence[Host]) -> tuple[EndpointChange, list[str]]:
-    """Return ``change`` with the files and restarts of ``nodes``, and the nodes with the record of an earlier run."""
-    results = on_each(nodes, partial(facts.inspect, session.ssh))
-    away, files, restarts, runtimes, interrupted = dict(change.away), {}, {}, {}, list[str]()
+def _with_hosts(
+    cluster: Cluster,
+    change: EndpointChange,
+    nodes: Sequence[Host],
+    results: Mapping[str, facts.HostKubeconfigs | ScalerError],
+) -> EndpointChange:
+    """Return ``change`` with the files and restarts of ``nodes``; raises GuardError if their pods could stop."""
+    away, files, restarts, runtimes = dict(change.away), {}, {}, {}
     for host in nodes:
         if isinstance(found := results[host.name], ScalerError):
             away[host.name] = found.with_hint.removeprefix(f"{host.name}: ")
             continue
-        interrupted += [host.name] * found.unfinished
-        if (edits := found.edits(session.cluster, host, change)) or found.pending:
+        if (edits := found.edits(cluster, host, change)) or found.pending:
             services = {*found.pending, *(name for each in edits for name in each.restarts)} & found.services.keys()
             files[host.name], restarts[host.name] = (
                 tuple(sorted({each.path for each in edits})),
@@ -117,7 +133,7 @@ def _with_hosts(session: Session, change: EndpointChange, nodes: Sequence[Host])
             hint="nothing was changed; change the runtime's dependency to Wants=, or add --allow-runtime-restart",
         )
     update = {"away": away, "kubeconfigs": files, "restarts": restarts, "runtime_restarts": tuple(runtimes)}
-    return change.model_copy(update=update), interrupted
+    return change.model_copy(update=update)
 
 
 def _missing_backends(session: Session, change: EndpointChange) -> list[str]:

@@ -10,27 +10,37 @@ from scaler.errors import GuardError
 from scaler.plan.plan import Plan
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from scaler.model.inventory import Cluster
     from scaler.plan.endpoint_change import EndpointChange
 
 
-def find_change(cluster: Cluster, wanted: EndpointChange | None = None) -> EndpointChange | None:
-    """Return the change of the unfinished run; raises GuardError if that run has another goal than ``wanted``."""
+def continued(cluster: Cluster, wanted: EndpointChange) -> tuple[str, EndpointChange]:
+    """Return the unfinished run and its change, or no run and ``wanted``; raises GuardError for another goal."""
+    for run, change, refusal in _unfinished_moves(cluster):
+        if not _has_same_goal(change, wanted):
+            raise refusal
+        return run, change
+    return "", wanted
+
+
+def _unfinished_moves(cluster: Cluster) -> Iterator[tuple[str, EndpointChange, GuardError]]:
     known = history.History(history.runs(cluster.name))
     for run in reversed(known.unfinished()):
         if isinstance(run.plan, Plan) and (change := run.plan.endpoint):
-            if wanted is None or not _has_same_goal(change, wanted):
-                raise GuardError(f"run {run.name} has not finished the move to {change.new}", hint=known.next_step(run))
-            confirmed = any(commit_reason(run.plan, steps, steps) for steps in run.completed.values())
-            return change.model_copy(update={"confirmed": change.confirmed or confirmed})
-    return None
+            confirmed = change.confirmed or any(commit_reason(run.plan, each, each) for each in run.completed.values())
+            refusal = GuardError(f"run {run.name} has not finished the move to {change.new}", hint=known.next_step(run))
+            yield run.name, change.model_copy(update={"confirmed": confirmed}), refusal
 
 
 def must_allow(cluster: Cluster, plan: Plan) -> None:
     """Refuse a ``plan`` that would miss the load balancers of an unfinished move, unless it repairs an outage."""
     uses_balancers = plan.batches("sets-backends", "disables-backend", "restarts-api-servers", "moves-vip")
     if uses_balancers and not (plan.endpoint or plan.dead or plan.without_api):
-        find_change(cluster)
+        for _, change, refusal in _unfinished_moves(cluster):
+            if change.old != change.new:
+                raise refusal
 
 
 def _has_same_goal(change: EndpointChange, wanted: EndpointChange) -> bool:
