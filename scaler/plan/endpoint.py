@@ -59,9 +59,6 @@ def single_point_warnings(
     return [f"{found.message}; {found.next}"] if found else []
 
 
-single_master_warnings = single_point_warnings
-
-
 def find_owner(hosts: Sequence[Host], name: str, addresses: Collection[str]) -> str:
     """Return the host that has the address or DNS name ``name``, or all its ``addresses``; empty if there is none."""
     return next((h.name for h in hosts if name in h.aliases or (addresses and h.aliases.issuperset(addresses))), "")
@@ -73,6 +70,9 @@ def redundant_endpoint_hint(cluster: Cluster) -> str:
         return "move the endpoint to your load balancer: scaler set-endpoint --address HOST:PORT"
     hint = "move the endpoint to a VIP: scaler set-endpoint --vip ADDRESS"
     names = [host.name for host in cluster.loadbalancers]
+    if names and cluster.settings.loadbalancer != "haproxy":
+        # Only scaler's own HAProxy can add a VIP while it has clients.
+        return f"{hint} --loadbalancers NEW_HOST,NEW_HOST"
     if {host.name for host in cluster.masters}.issuperset(names):
         return hint
     return f"{hint} --loadbalancers {','.join(names if len(names) > 1 else [*names, 'HOST'])}"

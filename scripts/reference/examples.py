@@ -11,6 +11,7 @@ from scaler.model.certificates import DueCertificate, Renewal
 from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.plan.drain.forecast import Forecast
+from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import NodeMachine, NodesToVerify, PoolPlan, PoolUnit, Replacement
@@ -19,6 +20,7 @@ from scaler.plan.recipes import (
     add_master,
     add_node,
     init,
+    load_balancers,
     prefetch,
     reboot,
     remove_etcd,
@@ -27,8 +29,9 @@ from scaler.plan.recipes import (
     renew_certificates,
     replace_master,
     replace_node,
+    set_endpoint,
 )
-from tests.unit.examples import cluster, host, node, state
+from tests.unit.examples import cluster, host, node, settings, state
 
 if TYPE_CHECKING:
     from scaler.cloud.session import CloudSession
@@ -46,6 +49,7 @@ def host_plans() -> dict[str, Plan]:
     """Return plans for a self-managed cluster, by their command lines."""
     small, large = cluster(), cluster(masters=_hosts("m1 m2 m3"), etcd=_hosts("m1 m2 m3"))
     external = cluster(etcd=_hosts("e1 e2 e3"))
+    with_vip = large.model_copy(update={"settings": settings(vip="192.0.2.10"), "loadbalancers": _hosts("m1 m2")})
     lost, new = _remove_masters(large, "m2", dead=True), _add_masters(large, "m4")
     due = DueCertificate(host="m1", what="", kind="leaf", fingerprint="", ends=datetime.fromtimestamp(0, UTC))
     return {
@@ -61,6 +65,9 @@ def host_plans() -> dict[str, Plan]:
         "replace-master m2 m4 --dead": replace_master.plan(large, lost, new),
         "add-etcd e4 e5": add_etcd.plan(external, _hosts("e4 e5"), voters=("e1", "e2", "e3"), allow_even=False),
         "remove-etcd e2 e3": remove_etcd.plan(external, _removal("e2 e3"), allow_even=False),
+        "set-endpoint --vip ADDRESS": _set_endpoint(small, "w1 w2 w3"),
+        "add-loadbalancer m3": load_balancers.addition(with_vip, _hosts("m3")),
+        "remove-loadbalancer m2": load_balancers.removal(with_vip, _hosts("m2"), dead=False, sets_peers=True),
         "reboot w1 m2 --run COMMAND": _reboot(large, "w1 m2"),
         "certs renew m1 m2 w1 w2 w3": renew_certificates.plan(
             large, _hosts("m1 m2 w1 w2 w3"), Renewal(due=(due,)), here=True
@@ -106,6 +113,18 @@ def _removal(names: str, *, dead: bool = False) -> remove_master.Removal:
 
 def _remove_masters(before: Cluster, names: str, *, dead: bool = False) -> Plan:
     return remove_master.plan(before, _removal(names, dead=dead), drain=Drain(), allow_even=True)
+
+
+def _set_endpoint(before: Cluster, workers: str) -> Plan:
+    change = EndpointChange(
+        old="192.0.2.11:6443",
+        new="192.0.2.10:8443",
+        restarts=dict.fromkeys(workers.split(), ("kubelet",)),
+        objects=("ConfigMap kube-public/cluster-info",),
+    )
+    return set_endpoint.plan(
+        before, _hosts(f"m1 {workers}"), change, without_name=["m1"], balancers=["m1"], new_backends=(), warnings=()
+    )
 
 
 def _reboot(before: Cluster, names: str) -> Plan:

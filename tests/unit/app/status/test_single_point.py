@@ -53,6 +53,7 @@ def cluster_at(name: str, masters: str = "m1 m2", balancers: str = "", **variabl
         (cluster_at("m1", "m1"), "m1", f"{SET_VIP}; then add two masters: scaler add-master HOST HOST"),
         (cluster_at("m1", loadbalancer="external", loadbalancer_command=["lb"]), "m1", "--address HOST:PORT"),
         (cluster_at("lb1", balancers="lb1"), "lb1", f"{SET_VIP} --loadbalancers lb1,HOST"),
+        (cluster_at("lb1", balancers="lb1", loadbalancer="nginx"), "lb1", "--loadbalancers NEW_HOST,NEW_HOST"),
         (cluster_at("lb2", balancers="lb1 lb2"), "lb2", f"{SET_VIP} --loadbalancers lb1,lb2"),
         (cluster_at(VIP, balancers="lb1", vip=VIP), "lb1", "scaler add-loadbalancer HOST"),
         (cluster_at(VIP, balancers="m1", vip=VIP), "m1", "scaler add-loadbalancer m2"),
