@@ -220,7 +220,8 @@ class Session(Runner):
         """
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
-            unfinished.must_allow(self.cluster, plan)
+            if unfinished.is_affected(plan):
+                unfinished.must_allow(self.context(plan), self.ssh, self.checked)
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
             hooks.check_programs(plan, self.cluster)
             inventory_steps.check_removals(plan, self.cluster)

@@ -289,7 +289,11 @@ class Engine:
 
         step, why = undo(self._context, host, begun, announce)
         if step:
-            self._left[host.name] = f"{why}; its node, if it has one, stays cordoned; the next run continues"
+            plan = self._context.plan
+            cordons = plan.drain or plan.kind.effect != "maintenance"
+            self._left[host.name] = (
+                f"{why}{'; its node, if it has one, stays cordoned' if cordons else ''}; the next run continues"
+            )
             self._send("host-left", step, [host.name], self._left[host.name])
         else:
             self._send("host-undone", hosts=[host.name])

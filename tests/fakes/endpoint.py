@@ -96,6 +96,11 @@ class MovingCluster(CertifiedCluster):
         server = f"{ask['address']}:{ask['port']}"
         return self._unreached(server) if server in self.forwards else super()._asked(machine, ask)
 
+    def _served(self, target: Machine, port: int, ask: dict[str, Any]) -> str:
+        if (target.host.name, "kube-apiserver") in self.loaded:
+            target.files["/etc/kubernetes/pki/apiserver.crt"] = self._certificate(target.host.name).decode()
+        return super()._served(target, port, ask)
+
     def _shown(self, address: str, port: int) -> str:
         masters = self._masters_behind(f"{address}:{port}")
         return self.certificate or (self._certificate(masters[0]).decode() if masters else super()._shown("", port))

@@ -7,12 +7,15 @@ from typing import TYPE_CHECKING
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
 from scaler.errors import GuardError
+from scaler.gateways.ssh import Ssh, https, on_each
 from scaler.plan.plan import Plan
+from scaler.steps.base import StepContext, without
+from scaler.steps.load_balancers.backends import ca_of, read_backends
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
 
-    from scaler.model.inventory import Cluster
+    from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint_change import EndpointChange
 
 
@@ -34,13 +37,35 @@ def _unfinished_moves(cluster: Cluster) -> Iterator[tuple[str, EndpointChange, G
             yield run.name, change.model_copy(update={"confirmed": confirmed}), refusal
 
 
-def must_allow(cluster: Cluster, plan: Plan) -> None:
-    """Refuse a ``plan`` that would miss the load balancers of an unfinished move, unless it repairs an outage."""
-    uses_balancers = plan.batches("sets-backends", "disables-backend", "restarts-api-servers", "moves-vip")
-    if uses_balancers and not (plan.endpoint or plan.dead or plan.without_api):
-        for _, change, refusal in _unfinished_moves(cluster):
-            if change.old != change.new:
-                raise refusal
+def is_affected(plan: Plan) -> bool:
+    """Return whether ``plan`` is another change that uses the load balancers."""
+    tags = plan.batches("sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer")
+    return bool(tags) and not (plan.endpoint or plan.without_api)
+
+
+def must_allow(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
+    """Refuse a plan that would miss the load balancers of an unfinished move, or add a master that a move left out."""
+    plan, cluster = context.plan, context.cluster
+    # A lost host may be the reason why the move cannot finish.
+    for _, change, refusal in () if plan.dead else _unfinished_moves(cluster):
+        if change.old != change.new:
+            raise refusal
+    settings, shared = cluster.settings, {host.name for host in cluster.loadbalancers}
+
+    def lacks_name(master: Host) -> bool:
+        request = https.Request(address=master.address, port=settings.api_server_port, ca=ca_of(context))
+        direct, named = https.send(ssh, master, [request, request.model_copy(update={"name": settings.api_host})])
+        return bool(direct.status and not named.status)
+
+    masters = without(context.masters, {*checked, *(host.name for host in plan.leaving)}) if shared else []
+    lacking = on_each(masters, lacks_name)
+    for master in (master for master in masters if lacking[master.name] is True):
+        found = read_backends(context, cluster.hosts().keys() - shared).values()
+        if any(master.address not in {each.address for each in backends} for backends in found):
+            raise GuardError(
+                f"{master.name} cannot be a backend: the certificate of its API server lacks {settings.api_host}",
+                hint=f"add the name first: scaler set-endpoint --address {settings.api_endpoint}",
+            )
 
 
 def _has_same_goal(change: EndpointChange, wanted: EndpointChange) -> bool:

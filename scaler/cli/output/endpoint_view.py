@@ -32,6 +32,7 @@ def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]
         text = f"change server: in {files or 'its kubeconfigs'}" + (f"; restart {services}" if services else "")
         hosts.setdefault(text, []).append(name)
     yield from ((names, text) for text, names in hosts.items())
+    yield list(change.away) if plan.resumes else [], "only in a rollback: restore the servers that earlier runs changed"
     # A rollback lists only steps that have an undo.
     if not all(has_undo([spec.step]) for spec in plan.steps):
         yield from (([name], f"write {change.new}") for name in change.objects)

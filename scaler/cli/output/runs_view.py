@@ -166,7 +166,7 @@ def rollback_error(run: Run, known: History, outcome: Outcome | None) -> ScalerE
     hint = "see scaler runs list"
     if not known.incomplete_hosts(run).isdisjoint(outcome.left):
         hint = finish_or_abandon_hint(run.name)
-    return kind(f"{len(outcome.succeeded)} of {count} hosts were reset\n" + reasons, hint=hint)
+    return kind(f"{len(outcome.succeeded)} of {count} hosts were rolled back\n" + reasons, hint=hint)
 
 
 def show_rolled_back(outcome: Outcome | None) -> None:

@@ -141,6 +141,7 @@ def test_hosts_that_were_off_are_moved_by_the_same_command(build: Build) -> None
     for name in ("m1", "w1"):
         cluster.power(name, on=True)
     assert (cluster.servers("w1"), cluster.servers("w2"), cluster.cut_off()) == ({OLD}, {NEW}, [])
+    assert change("add-master", "m2", ok=False)["hint"] == naming(f"set-endpoint --address {NEW}")
     assert move()["later"]["m1"] == naming("add-loadbalancer m1")
     must_be_moved(cluster)
 
@@ -169,7 +170,7 @@ def half_moved(build: Build) -> MovingCluster:
 def test_a_rollback_keeps_the_endpoint_while_a_moved_host_is_off(half_moved: MovingCluster) -> None:
     half_moved.power("w1", on=False)
     move(ok=False)
-    assert change("runs", "rollback", *unfinished(), ok=False)["message"] == naming("w1", NEW)
+    assert change("runs", "rollback", *unfinished(), ok=False)["message"] == naming(NEW, "w1")
     assert half_moved.cut_off() == []
     half_moved.power("w1", on=True)
     change("runs", "rollback", *unfinished())
@@ -291,7 +292,7 @@ def test_killed_at_each_event_the_move_is_resumed_or_rolled_back(
             assert (state(cluster), cluster.outages, unfinished()) == (before, [], []), number
             assert all(len(each.sends_to) == 2 for each in cluster.balancers.values())
             continue
-        if then == "again":
+        if then == "again" or not events:
             move(*argv)
         elif unfinished():
             change("runs", "resume")
