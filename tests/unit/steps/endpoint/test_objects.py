@@ -35,10 +35,13 @@ class System(Fakes):
     def __init__(self, directory: Path) -> None:
         super().__init__(directory, (), masters=(host("m1", 1), host("m2", 2)), api_endpoint=OLD)
         self.works, self.down, self.started = True, set[str](), list[str]()
+        # The nodes on which a pod has started while the endpoint did not work.
+        self.broken = set[str]()
         for name in NODES:
             self.kube.add_node(name, ready=True)
         self.kube.pod_ends = lambda _: False
         self.kube.before_get.append(self._reconcile)
+        self.kube.pod_starts = lambda node: self.works or node not in self.broken
 
     def workload(self, name: str, container: JsonObject, kind: str = "DaemonSet", **spec: Any) -> JsonObject:
         if "endpoint" not in self.kube.of("ConfigMap"):
@@ -53,9 +56,6 @@ class System(Fakes):
     def _reconcile(self) -> None:
         for name, each in (self.kube.of("DaemonSet") | self.kube.of("Deployment")).items():
             spec, rolls = each["spec"]["template"]["spec"], each["spec"].get("updateStrategy") != {"type": "OnDelete"}
-            available = self.works or (each.get("status", {}).get("availableReplicas") and not self.started)
-            available = available and (self.works or self.kube.of("Pod")[f"{name}-n1"]["template"] == spec)
-            each["status"] = {"replicas": 3, "updatedReplicas": 3, "availableReplicas": 3 * bool(available)}
             for node in sorted(set(NODES) - self.down):
                 pod = self.kube.of("Pod").get(f"{name}-{node}")
                 if not pod or "deletionTimestamp" in pod["metadata"] or (rolls and pod["template"] != spec):
@@ -67,8 +67,10 @@ class System(Fakes):
                         "template": copy.deepcopy(spec),
                         "env": self.kube.of("ConfigMap")["endpoint"]["data"] | literal,
                     }
-                    pod["status"]["conditions"] = [{"type": "Ready", "status": str(self.works)}]
+                    self.broken |= set() if self.works else {node}
                     self.started.append(f"{name}-{node}")
+            available = sum(map(self.kube.pod_starts, NODES))
+            each["status"] = {"replicas": 3, "updatedReplicas": 3, "availableReplicas": available}
 
     def plan(self) -> tuple[tuple[str, ...], ...]:
         found = find_objects(self.kube, self.context.cluster, EndpointChange(old=OLD, new=NEW))
