@@ -42,6 +42,7 @@ def move(
     """
     hosts, known = list(hosts), cluster.hosts()
     groups = [group, "etcd"] if group == "masters" and cluster.own_etcd else [group]
+    groups += ["loadbalancers"] if group == "masters" and cluster.settings.masters_are_loadbalancers else []
     masters, standby = cluster.group_name("masters"), cluster.group_name("standby")
 
     usual = _usual_connection(known.values())
