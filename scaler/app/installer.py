@@ -215,7 +215,8 @@ class Tracker:
     def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[HostChange]:
         """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""
         cluster = self._cluster
-        for host in plan.hosts:
+        # A load balancer that scaler adds is unknown to the installer; one that leaves keeps its other roles.
+        for host in () if "loadbalancers" in {plan.adds_to, plan.removes_from} else plan.hosts:
             done = [STEPS[step] for step in steps.get(host.name, ()) if step in STEPS]
             joined = {group for step in done for group in step.completes_join}
             if plan.removes(host):
@@ -228,8 +229,7 @@ class Tracker:
                 roles = roles_of(cluster, plan.adds_to)
             else:
                 roles = ("etcd",) if "etcd" in joined else ()
-            # scaler's load balancers are none of the installer's, and a master that stops being one stays a master.
-            if roles and roles != ("loadbalancers",):
+            if roles:
                 yield self._change(plan, host, tuple(dict.fromkeys(roles)))
 
     def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> HostChange:
