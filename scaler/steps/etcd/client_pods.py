@@ -124,6 +124,9 @@ class ClientPods:
                 self._context.say(f"{old.node} is not Ready: its new pod starts when the node returns")
                 return False
             pods = self._like(old)
+            # The replacement may fit on no other node.
+            if self._wanted.all_required and not old.of_daemonset and self._is_down(old.node):
+                return False
         except UnreachableError:
             return True
         new = next((pod for pod in pods if pod.ready and pod.uid not in self._uids), None)
