@@ -19,7 +19,10 @@ _SHARED_BY = 4
 # Shared options that one function reads have a table of their own.
 _READERS = {"drain": inspect.signature(options.drain_of), "host": inspect.signature(options.host_by_address)}
 # Sections of scaler --help without a page of their own.
-_PAGES = {"Maintain": "commands-workers.md#scaler-reboot"}
+_PAGES = {
+    "Maintain": "commands-workers.md#scaler-reboot",
+    "API endpoint": "commands-control-plane.md#scaler-set-endpoint",
+}
 
 
 class Parameter(NamedTuple):
