@@ -64,7 +64,7 @@ class MovingCluster:
         return f"{self.hosts[name].address}:6443"
 
     def start(self, *argv: str, output: str = "json") -> subprocess.Popen[str]:
-        words = ["nice", SCALER, *argv, "--cluster", str(self.inventory), "--output", output]
+        words = [SCALER, *argv, "--cluster", str(self.inventory), "--output", output]
         return subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env={**os.environ, **self.environment})
 
     def envelope(self, *argv: str) -> Any:
