@@ -80,7 +80,8 @@ def choose(cluster: Cluster, options: EndpointOptions) -> tuple[EndpointChange, 
 def _port(cluster: Cluster, hosts: Sequence[Host], vip: str) -> int:
     """Return the port of the load balancers ``hosts``; load balancers that have clients keep their port."""
     settings = cluster.settings
-    if vip == settings.vip or any(host in cluster.loadbalancers for host in hosts):
+    direct = settings.api_endpoint in {settings.endpoint_for(master, master=True) for master in cluster.masters}
+    if vip == settings.vip or (not direct and any(host in cluster.loadbalancers for host in hosts)):
         return settings.api_port
     on_master = any(host in cluster.masters for host in hosts)
     return next(
