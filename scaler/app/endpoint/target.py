@@ -43,12 +43,14 @@ def parse(vip: str, balancers: Sequence[str], address: str) -> EndpointOptions:
         )
     if names[1:] and not vip:
         raise InputError("several load balancers need one address for their clients", hint="add --vip ADDRESS")
-    return EndpointOptions(_validate("--vip", vip, Address), names, _validate("--address", address, Endpoint))
+    return EndpointOptions(
+        _validate("--vip", vip, TypeAdapter(Address)), names, _validate("--address", address, TypeAdapter(Endpoint))
+    )
 
 
-def _validate(option: str, text: str, kind: object) -> str:
+def _validate(option: str, text: str, kind: TypeAdapter[str]) -> str:
     try:
-        return text and TypeAdapter[str](kind).validate_python(text.strip())
+        return text and kind.validate_python(text.strip())
     except ValidationError as e:
         raise InputError(f"{option} {text}: {message_of(e.errors()[0])}") from None
 

@@ -244,7 +244,8 @@ def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> 
 
 def read_services(etcd_client: Optional[List[str]]) -> Tuple[Json, Dict[str, List[str]], List[str]]:
     """Return the services, the paths that each names, and the paths of signing keys; None skips the handshakes."""
-    by_service, paths, keys = {}, {}, []
+    by_service: Json = {}
+    paths, keys = {}, []
     runtimes = {*RUNTIMES.values(), *(each.unit() for each in processes(RUNTIMES) if each.on_host())}
     for name, unit, process, installed in services():
         argv = process.argv if process else []

@@ -68,7 +68,8 @@ def move_all_back(context: StepContext) -> None:
 
 def _moved_hosts(context: StepContext) -> list[Host]:
     names = {name for fact in context.earlier_facts for name in fact.get("moved_hosts", ())}
-    names.difference_update(context[_MOVED_BACK])
+    moved_back = context[_MOVED_BACK]
+    names -= moved_back
     return [host for host in (*context.cluster.working(), *context.cluster.masters) if host.name in names]
 
 
