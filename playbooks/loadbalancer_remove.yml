@@ -13,3 +13,5 @@
         claim: "{{ scaler_claim | default({}) }}"
         receipt: /var/lib/scaler/loadbalancer.json
         pods: false
+        # systemd deletes this directory with scaler's HAProxy, and Debian's own configuration needs it.
+        before: [[systemd-tmpfiles, --create, --prefix=/run/haproxy]]

@@ -25,7 +25,16 @@ class WholeCluster(CertifiedCluster):
 
     def __init__(self, directory: Path, *, masters: int = 3, etcd: int = 0) -> None:
         standby = ("w4", "w5", "e6" if etcd else "m6")
-        super().__init__(directory, *standby, masters=masters, etcd=etcd, workers=3, vip=True, pools={"web": {}})
+        super().__init__(
+            directory,
+            *standby,
+            masters=masters,
+            etcd=etcd,
+            workers=3,
+            vip=True,
+            pools={"web": {}},
+            api_endpoint="10.0.0.100:6443",
+        )
         self.kube, self.clock = self.fakes.kube, self.fakes.clock
         self.reboots, self.scheduler = FakeReboots(self), FakeScheduler(self.kube)
         self.prefetched: set[str] = set()

@@ -81,6 +81,8 @@ def assert_no_loss(written: Written) -> None:
 
 def test_the_holder_of_the_vip_is_replaced_without_a_lost_write(cluster: Cluster) -> None:
     assert not peers(cluster, "lb1")
+    # As after the installation of Debian's package.
+    cluster.hosts["n1"].exec(["systemctl", "enable", "--now", "haproxy"])
     with writing(cluster.where, "add-lb", pace=SELDOM) as adding:
         run(cluster, "add-loadbalancer n1 n2")
     assert_balancers(cluster, "lb1", "n1", "n2", holder="lb1")
@@ -88,6 +90,7 @@ def test_the_holder_of_the_vip_is_replaced_without_a_lost_write(cluster: Cluster
         run(cluster, "remove-loadbalancer lb1")
     assert_balancers(cluster, "n1", "n2", holder="n1")
     assert not cluster.processes("lb1")
+    cluster.hosts["lb1"].exec(["test", "-d", "/run/haproxy"])
     assert_no_loss(adding)
     assert_no_loss(removing)
 

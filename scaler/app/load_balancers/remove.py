@@ -92,6 +92,11 @@ def _read_leaving(session: Session, hosts: Sequence[Host], *, dead: bool) -> dic
             raise PreflightError(found.message, hint=found.hint)
         elif why := why_foreign(cluster, host, found):
             raise PreflightError(f"{host.name}: {why}", hint=f"{BY_HAND}; {_UNCHANGED}")
+        elif host not in cluster.loadbalancers and found.interface_with(cluster.settings.vip or ""):
+            raise GuardError(
+                f"{host.name} holds the VIP {cluster.settings.vip}, but is not in the group 'loadbalancers'",
+                hint=f"finish its addition first: scaler add-loadbalancer {host.name}",
+            )
         else:
             facts[host.name] = found
     return facts

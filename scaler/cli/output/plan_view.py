@@ -404,7 +404,8 @@ def _rollback(plan: AnyPlan) -> Iterator[str]:
         names = {host.name: None for host in hosts}
         own = list(dict.fromkeys(spec.step for spec in plan.steps if not names.keys().isdisjoint(spec.hosts)))
         last = next((step for step in own if steps.find(step).commits), "")
-        before = own[: own.index(last)] if last else own
+        # For a host that joins, the last step is undone too, unless it is done.
+        before = own[: own.index(last) + (not leaves)] if last else own
         # A new master or member that needs no files was promoted by an earlier run.
         promoted = isinstance(plan, Plan) and not leaves and plan.adds_to in {"masters", "etcd"}
         promoted = promoted and names.keys().isdisjoint(plan.hosts_of("installs-member"))

@@ -72,6 +72,7 @@ SHARED_KEYS = {
         "confirmed",
         "former_balancers",
         "installs_balancers",
+        "away",
     },
     "plan.reboot": {"command_timeout", "boot_timeout", "max_unavailable", "boot_ids", "by_power"},
     "plan.renewal": {"due", "restarts", "left", "away", "runtime_restarts"},
@@ -156,6 +157,7 @@ SHARED_KEYS = {
 }
 # The objects whose keys are names, for example of hosts or labels.
 SHARED_MAPPINGS = {
+    "plan.endpoint.away",
     "plan.steps.preparations",
     "plan.seen",
     "plan.candidates",
@@ -180,7 +182,7 @@ SHARED_MAPPINGS = {
 # These keys are left out: a run that resumes another reads them again, from the inventory and the cluster.
 LOCAL_KEYS = {
     "plan": {"pods", "from_model", "from_master", "balancer_files", "follows"},
-    "plan.endpoint": {"away", "kubeconfigs", "restarts", "objects", "workloads", "local_files"},
+    "plan.endpoint": {"kubeconfigs", "restarts", "objects", "workloads", "local_files"},
     "plan.hosts": {"variables"},
     "plan.hosts.connection": {"user", "port", "key", "jump", "jump_user", "python"},
     "plan.seen.*": {"credentials"},

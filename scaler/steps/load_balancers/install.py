@@ -15,7 +15,7 @@ from scaler.drivers.lb.on_hosts import FIRST_PRIORITY, read_keepalived
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each, vrrp
-from scaler.gateways.timeouts import limit_text
+from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import edited_files
 from scaler.steps.base import must_run, run_playbook, without
 from scaler.steps.control_plane.api_servers import is_ready
@@ -46,10 +46,10 @@ def install_balancers(context: StepContext, target: Cluster, masters: Sequence[H
     with _keeping_vip(own, first):
         _configure(own, [first], masters)
         _wait_for_holder(own, hosts, only_one=False)
-        new = [host for host in others if host.name not in {each.name for each in context.cluster.loadbalancers}]
-        _raise_for(on_each(new, partial(_must_hear_holder, own)))
-        _configure(own, others, masters)
-        _wait_for_holder(own, hosts)
+    new = without(others, {each.name for each in context.cluster.loadbalancers})
+    _raise_for(on_each(new, partial(_must_hear_holder, own)))
+    _configure(own, others, masters)
+    _wait_for_holder(own, hosts)
 
 
 def validate_balancers(context: StepContext, target: Cluster, hosts: Sequence[Host]) -> Failures:
@@ -114,7 +114,8 @@ def _keeping_vip(context: StepContext, host: Host) -> Iterator[None]:
     address = [f"{context.cluster.settings.vip}/32", "dev", "lo"]
     if holds_vip(context, host):
         # The address expires if scaler is killed.
-        argv = ["ip", "address", "replace", *address, "valid_lft", "60", "preferred_lft", "60"]
+        seconds = str(round(scaled(3 * SECONDS)))
+        argv = ["ip", "address", "replace", *address, "valid_lft", seconds, "preferred_lft", seconds]
         must_run(context, host, argv, failed=f"{host.name}: the VIP cannot be added to lo")
     try:
         yield

@@ -9,8 +9,8 @@ from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.steps.base import FixedDescription, NoUndo, without
-from scaler.steps.load_balancers.backends import clients, driver_of
-from scaler.steps.load_balancers.install import install_balancers, reset_balancers, undo_install
+from scaler.steps.load_balancers.backends import clients, driver_of, read_backends
+from scaler.steps.load_balancers.install import install_balancers, is_installed, reset_balancers, undo_install
 from scaler.steps.load_balancers.takeover import other_balancers
 
 if TYPE_CHECKING:
@@ -46,8 +46,16 @@ class AddBalancers(FixedDescription):
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Reset a new host. It stays a peer of the others until their next change, which does no harm."""
-        undo_install(context, context.cluster, host)
+        """Reset a new host; after the last new host, restore the peers of the other load balancers."""
+        cluster = context.cluster
+        undo_install(context, cluster, host)
+        new = without(context.plan.hosts, {each.name for each in cluster.loadbalancers})
+        try:
+            if cluster.settings.vip and host in new and not any(is_installed(context, each) for each in new):
+                read_backends(context)
+                install_balancers(context, cluster, _served_masters(context))
+        except ScalerError as e:
+            context.postpone(host.name, f"it may stay a peer of Keepalived, which does no harm: {e.message}")
 
 
 class ResetBalancers(FixedDescription, NoUndo):

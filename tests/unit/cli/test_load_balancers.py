@@ -77,6 +77,7 @@ def test_the_plan_names_the_other_load_balancers_and_changes_nothing(build: Buil
     text = invoke_cli("add-loadbalancer", "lb3", "--plan").output
     assert "load balancers 2 → 3" in text
     assert "lb1, lb2: set Keepalived's peers" in text
+    assert "Rollback: automatic" in text
     assert {event.split()[0] for event in plane.events} == {"check"}
 
 
@@ -184,6 +185,15 @@ def test_a_former_load_balancer_is_reset_with_a_warning_about_its_clients(build:
     assert plane.events == ["front removed lb3"]
 
 
+def test_an_unlisted_holder_of_the_vip_is_not_reset(build: Build) -> None:
+    plane = build()
+    before = (plane.directory / "hosts.yml").read_text()
+    run("add-loadbalancer lb3")
+    (plane.directory / "hosts.yml").write_text(before)
+    plane.holder = "lb3"
+    assert "scaler add-loadbalancer lb3" in run("remove-loadbalancer lb3", 5)["hint"]
+
+
 def test_a_master_stays_a_master(build: Build) -> None:
     plane = build(masters=3, on_masters=True)
     run("remove-loadbalancer m1")
@@ -282,5 +292,6 @@ def test_a_kill_at_each_event_is_resumed_or_rolled_back(build: Build, command: s
         if not undone:
             run(f"runs resume {name}")
         assert_balancers(plane, *(["lb1", "lb2"] if undone else after))
+        assert not undone or plane.lb_hosts.vrrp["lb1"].peers == ["10.0.0.22"]
         ends.add(undone)
     assert ends == {False, way == "rollback"}

@@ -31,6 +31,7 @@ from scaler.errors import PartialError, StepError
 from scaler.gateways.kube import resources
 from scaler.gateways.local import scaler_process
 from tests.fakes.controllers import PowerCutError
+from tests.fakes.endpoint import MovingCluster
 from tests.fakes.kubelets import serving_spec
 from tests.fakes.managed import Managed
 from tests.fakes.reboots import BOOT_SECONDS, KUBELET_SECONDS
@@ -72,6 +73,10 @@ replace-master m1 m6 --dead          | lost m1            | +m6 -m1       | ok  
 add-etcd e6 --allow-even             | 3 etcd             | +e6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
 remove-etcd e2 --allow-even          | 3 etcd             | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
 remove-etcd e2 --dead --allow-even   | 3 etcd, lost e2    | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
+add-loadbalancer w4                  |                    | balancer=w4   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+remove-loadbalancer lb1              |                    | lbs=lb2       | ok                                 | ok            | --dead   | ok          | ok              | ok            | ok
+remove-loadbalancer lb1 --dead       | lost lb1           | lbs=lb2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+set-endpoint --address 10.0.0.2:6443 |                    | moved=w2      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 snapshot                             |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 certs renew w2                       | expiring w2        | renewed=w2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 certs renew m2                       | expiring m2        | renewed=m2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
@@ -118,6 +123,10 @@ jobs:
   reboot-m2: {schedule: daily, action: {do: reboot, hosts: [m2]}}
   repair: {schedule: daily, action: {do: repair, max_unhealthy: 2}}
 """
+
+
+class WholeMovingCluster(WholeCluster, MovingCluster):
+    """Has real kubeconfigs too, which the other commands do not need."""
 
 
 class Cell(NamedTuple):
@@ -296,6 +305,13 @@ def has_effect(cluster: WholeCluster, effect: str) -> bool:
         "prefetched": cluster.prefetched,
         "rebooted": set(cluster.reboots.log),
         "renewed": cluster.services.keys() - expiring,
+        "balancer": set(cluster.groups()["loadbalancers"]) & cluster.balancers.keys(),
+        "lbs": {",".join(cluster.groups()["loadbalancers"])},
+        "moved": {
+            name
+            for name, m in cluster.machines.items()
+            if {s for _, s in m.kubeconfigs.values()} == {"https://10.0.0.2:6443"}
+        },
         "approved": cluster.kube.approved(),
     }
     what, value = effect.split("=")
@@ -304,7 +320,8 @@ def has_effect(cluster: WholeCluster, effect: str) -> bool:
 
 @pytest.mark.parametrize("cell", cells(SELF_MANAGED), ids=name_of)
 def test_self_managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cell: Cell) -> None:
-    cluster = WholeCluster(tmp_path, **{group: int(size) for size, group in re.findall(r"\b(\d) (\w+)", cell.given)})
+    kind = WholeMovingCluster if cell.command.startswith("set-endpoint") else WholeCluster
+    cluster = kind(tmp_path, **{group: int(size) for size, group in re.findall(r"\b(\d) (\w+)", cell.given)})
     opened(cluster, monkeypatch, tmp_path)
     (tmp_path / "jobs.yaml").write_text(JOBS)
     monkeypatch.setattr(scaler_process.Commands, "run", run_for_job)
