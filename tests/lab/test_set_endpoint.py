@@ -66,6 +66,9 @@ def adopted_cluster(layout: LabLayout, home: Path) -> Iterator[MovingCluster]:
         found.put_on_standby("m2", "m3", "n3")
         code, result = found.json("adopt", "--refresh", "--with-keys", "--name", "prod")
         assert code == 0, result
+        # A container cannot raise its limit of open files.
+        with (home / "prod/group_vars/all.yml").open("a") as variables:
+            variables.write("haproxy_maxconn: 400\n")
         yield MovingCluster(Lab(foreign.NAME), home / "prod", found.environment)
 
 
