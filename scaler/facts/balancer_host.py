@@ -27,6 +27,7 @@ class BalancerFacts(SystemFacts):
     # The unit or program that listens at each TCP port, and the clients of these ports.
     ports: dict[int, str]
     connections: tuple[tuple[int, str], ...]
+    open_files: int
     links: tuple[Link, ...]
     # The rules of iptables, by their source.
     rules: dict[str, str]

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 BY_HAND = "set up or stop the load balancer by hand, then change the group 'loadbalancers' in the inventory"
+# The default of the role haproxy. Each connection takes two files, and health checks take some more.
+_DEFAULT_MAXCONN, _SPARE_CONNECTIONS = 20000, 50
 _OTHER_HOST = "choose another host for the load balancer (--loadbalancers in set-endpoint)"
 
 
@@ -54,6 +56,11 @@ def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFac
         yield Violation(f"port {port} of a master belongs to its API server", _OTHER_HOST)
     if settings.vip and "nginx" in facts.running and f"listen {host.address}:{port};" in facts.files["nginx"]:
         yield Violation(f"nginx listens only at {host.address}, and a reload cannot add the VIP", _OTHER_HOST)
+    possible = facts.open_files // 2 - _SPARE_CONNECTIONS
+    wanted = int(str(target.variables_of(host).get("haproxy_maxconn", _DEFAULT_MAXCONN)))
+    if program == "haproxy" and not own_ports and wanted > possible:
+        message = f"HAProxy cannot have {wanted} connections with the host's limit of {facts.open_files} open files"
+        yield Violation(message, f"set haproxy_maxconn: {possible} in the inventory")
     yield from _closed_ports(target, host, facts)
 
 

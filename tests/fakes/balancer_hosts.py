@@ -117,5 +117,6 @@ class BalancerHosts:
             "ports": ports,
             "connections": [],
             "links": [{"name": "eth0", "mtu": 1500, "addresses": addresses}],
+            "open_files": 1 << 20,
             "rules": {},
         }

@@ -76,7 +76,7 @@ class OnHosts(ByConfiguration):
         others = [other.address for other in (*cluster.loadbalancers, *unlisted) if other.name != host.name]
         # Keepalived drops the VIP for seconds when it changes between unicast and multicast, which it uses without
         # peers. So a single load balancer keeps its former peers, or starts with the VIP as its peer.
-        peers = list(dict.fromkeys(others)) or (former if priority else [cluster.settings.vip])
+        peers = list(dict.fromkeys(others)) or (former if priority else [cluster.settings.api_host])
         # Another priority could move the VIP.
         values: dict[str, Any] = {"keepalived_priority": priority or FIRST_PRIORITY - rank, "keepalived_peers": peers}
         if "keepalived_interface" not in host.variables:

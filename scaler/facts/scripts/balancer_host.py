@@ -2,6 +2,8 @@
 
 import contextlib
 import os
+import re
+import resource
 import socket
 import struct
 import time
@@ -12,8 +14,20 @@ from scaler.facts.scripts.common import ESTABLISHED, RECORDS, Json, listeners, r
 from scaler.facts.scripts.probe import links
 from scaler.facts.scripts.system import read as read_system
 from scaler.facts.scripts.system import state
+from scaler.facts.scripts.timeouts import scaled
 
 ARP = 0x0806
+
+
+def open_files() -> int:
+    """Return how many files a service can open; in a container, root may be unable to raise the limit of systemd."""
+    highest = int(read_text("/proc/sys/fs/nr_open"))
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[0], highest))
+    except (OSError, ValueError):
+        found = re.search(r"Max open files +\d+ +(\d+)", read_text("/proc/1/limits"))
+        return int(found.group(1)) if found else highest
+    return highest
 
 
 def read(*, programs: List[str], files: Dict[str, str]) -> Json:
@@ -27,6 +41,7 @@ def read(*, programs: List[str], files: Dict[str, str]) -> Json:
         "running": [name for name in files if units[name][0]],
         "ports": ports,
         "connections": sorted({(each.port, each.peer) for each in sockets(ESTABLISHED) if each.port in ports}),
+        "open_files": open_files(),
         "links": links(),
         "rules": rules(),
     }
@@ -37,11 +52,11 @@ def read_owner(*, address: str, interface: str) -> Json:
     wanted = socket.inet_aton(address)
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(ARP)) as link:
         link.bind((interface, ARP))
-        link.settimeout(0.1)
+        link.settimeout(scaled(0.1))
         probe = struct.pack("!HHBBH6s10x4s", 1, 0x0800, 6, 4, 1, link.getsockname()[4], wanted)
         for _ in range(3):
             link.sendto(probe, (interface, ARP, 0, 0, b"\xff" * 6))
-            end = time.monotonic() + 0.4
+            end = time.monotonic() + scaled(0.4)
             while time.monotonic() < end:
                 with contextlib.suppress(socket.timeout):
                     reply = link.recv(64)

@@ -94,7 +94,7 @@ def _with_defaults(context: StepContext, host: Host, **defaults: Any) -> Host:  
 
 def _with_vrrp(context: StepContext, hosts: Sequence[Host]) -> list[Host]:
     """Return ``hosts`` with their peers and priorities, the highest priority first."""
-    group, vip = context.cluster.loadbalancers, context.cluster.settings.vip
+    group, vip = context.cluster.loadbalancers, context.cluster.settings.api_host
     now = {host.name: edited_files.priority(read_keepalived(context.ssh, host)) for host in hosts}
     ranked = sorted(hosts, key=lambda host: (not holds_vip(context, host), -now[host.name]))
     # A host that is down lacks the new peers. If it took the VIP after its return, they would take the VIP too.

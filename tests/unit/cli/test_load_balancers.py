@@ -128,6 +128,7 @@ def test_a_holder_without_ssh_is_not_left_out(build: Build, command: str) -> Non
     ("facts", "cause"),
     [
         ({"ports": {6443: "envoy.service"}}, "envoy.service"),
+        ({"open_files": 1024}, "haproxy_maxconn: 462"),
         ({"ports": {80: "haproxy.service"}}, "scaler did not set it up"),
         ({"files": {"keepalived": "vrrp_instance db {}"}}, "keepalived"),
         ({"installed": True, "files": {"haproxy": "server x 10.0.0.77:6443"}}, "another cluster"),
@@ -260,7 +261,7 @@ def is_killed(plane: FakeControlPlane, command: str, number: int) -> bool:
     events, write = itertools.count(), Journal.on_event
 
     def count() -> None:
-        if history.runs("prod") and next(events) >= number:
+        if any(each.plan for each in history.runs("prod")) and next(events) >= number:
             raise KilledError
 
     def journal(*args: Any) -> None:

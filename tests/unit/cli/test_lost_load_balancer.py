@@ -9,7 +9,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
-import yaml
 
 from scaler.gateways.ansible.playbooks import Lost
 from scaler.gateways.ssh import SshResult
@@ -155,10 +154,8 @@ def test_a_change_leaves_it_out_and_the_advice_updates_it(
 def test_a_load_balancer_that_is_lost_for_good_is_deleted_from_the_inventory(build: Build) -> None:
     plane = build(REPLACE)
     lose(plane, "lb1")
-    assert run("remove-master m1 --dead --allow-even")["later"]["lb1"] == naming("'loadbalancers'")
-    inventory = yaml.safe_load((plane.directory / "hosts.yml").read_text())
-    del inventory["all"]["children"]["loadbalancers"]["hosts"]["lb1"]
-    (plane.directory / "hosts.yml").write_text(yaml.safe_dump(inventory))
+    advice = run("remove-master m1 --dead --allow-even")["later"]["lb1"]
+    run(re.findall(r"scaler (remove-loadbalancer lb1 --dead)", advice)[0])
     assert (run("add-master m4")["later"], served(plane, "lb2")) == ({}, REPLACED)
 
 

@@ -59,7 +59,16 @@ def test_help_has_each_command_in_one_section() -> None:
         path for path in COMMANDS if path and " " not in path
     )
     titles = re.findall(r"^(\w[\w ]*):$", help_of(""), re.MULTILINE)
-    assert titles == ["Options", "Workers", "Maintain", "Control plane", "Inspect", "Automate", "Set up"]
+    assert titles == [
+        "Options",
+        "Workers",
+        "Maintain",
+        "Control plane",
+        "API endpoint",
+        "Inspect",
+        "Automate",
+        "Set up",
+    ]
     assert "Commands:" in help_of("runs")
 
 

@@ -232,11 +232,20 @@ def test_a_missing_backend_is_a_warning_since_the_run_adds_it(plane: FakeControl
     assert "backends of lb2: m1 is missing; this run adds it" in prepared(plane).warnings
 
 
-@pytest.mark.parametrize("on_masters", [True, False])
-def test_the_plan_says_that_new_masters_cannot_hold_the_vip(tmp_path: Path, *, on_masters: bool) -> None:
-    warnings = prepared(FakeControlPlane(tmp_path, "m2", "m3", vip=True, on_masters=on_masters)).warnings
-    expected = ["m2, m3: not in the group 'loadbalancers', so only m1 can hold the VIP"]
-    assert [each for each in warnings if "VIP" in each] == (expected if on_masters else [])
+@pytest.mark.parametrize(
+    ("shape", "hosts"),
+    [
+        ({"on_masters": True}, ["m4"]),
+        ({"on_masters": True, "masters": 3}, ["m4 m5"]),
+        ({"on_masters": True, "masters_are_loadbalancers": True}, []),
+        ({}, []),
+    ],
+)
+def test_the_plan_says_that_new_masters_cannot_hold_the_vip(
+    tmp_path: Path, shape: dict[str, Any], hosts: list[str]
+) -> None:
+    warnings = prepared(FakeControlPlane(tmp_path, "m4", "m5", vip=True, **shape)).warnings
+    assert [each.partition("scaler add-loadbalancer ")[2] for each in warnings if "VIP" in each] == hosts
 
 
 @pytest.mark.parametrize(
