@@ -12,11 +12,11 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
-from scaler.errors import PreflightError, ScalerError
+from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
@@ -48,7 +48,7 @@ from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
 from scaler.preflight import as_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
@@ -144,10 +144,11 @@ class ModelWorkers(WorkerInstaller):
         """Add the pod files, pod CIDRs, /etc/hosts entries and routes of ``hosts``, and the plan's warnings."""
         if not (hosts and (source := build.source)):
             return NodeBuild()
-        cluster = session.cluster
-        entries = entries_to_add(session, source.model, state, hosts)
+        cluster, left_out = session.cluster, list[str]()
+        entries = entries_to_add(session, source.model, state, hosts, left_out.append)
         source, warnings = pod_files.complete(session, state, hosts, source)
         warnings += [*build.warnings, *_model_warnings(source, cluster), *route_warnings(entries, state, hosts)]
+        warnings += left_out
         if node := cluster.hosts().get(source.compared):
             known = system.copied_paths(source.model, node)
             warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
@@ -459,15 +460,27 @@ def _model_warnings(source: FromModel, cluster: Cluster) -> Iterator[str]:
 
 
 def entries_to_add(
-    session: PlanningSession, model: WorkerModel, state: ClusterState, hosts: Sequence[Host]
+    session: PlanningSession,
+    model: WorkerModel,
+    state: ClusterState,
+    hosts: Sequence[Host],
+    warn: Callable[[str], None] | None = None,
 ) -> NodeEntries:
     """Return the /etc/hosts entries and routes to add for the new ``hosts``.
 
-    Raises PreflightError if an API server could not resolve the name of a new node.
+    Raises PreflightError if an API server could not resolve the name of a new node. With ``warn``, a master that is
+    down is left out, unless all masters are down.
     """
     masters = session.cluster.masters if model.control_plane.needs_names else ()
     known = {model.reference, *(node.name for node in state.nodes)}
     lacking = on_each(masters, lambda master: _lacks_names(session, master, hosts, known - {master.name}))
+    refused = HostKeyError | LoginError | SudoError
+    down = [name for name, e in lacking.items() if isinstance(e, UnreachableError) and not isinstance(e, refused)]
+    if warn and len(down) < len(masters):
+        wanted = ", ".join(f"'{host.address} {host.name}'" for host in hosts)
+        for name in down:
+            del lacking[name]
+            warn(f"{name} does not answer; if it returns, kubectl logs and exec need {wanted} in its /etc/hosts or DNS")
     for error in lacking.values():
         if isinstance(error, ScalerError):
             raise error

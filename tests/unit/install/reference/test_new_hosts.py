@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.errors import PreflightError
+from scaler.errors import PreflightError, UnreachableError
 from scaler.facts.scripts import identity
-from scaler.gateways.ssh import SshResult
+from scaler.gateways.ssh import LoginError, SshResult
 from scaler.install.reference import stored, system
 from scaler.install.reference.build import differences
 from scaler.install.reference.component_files import FoundFile
 from scaler.install.reference.workers import ModelWorkers, entries_to_add
+from scaler.model.worker_model import ControlPlane
 from tests.fakes.context import host
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
 from tests.messages import naming
@@ -188,3 +189,26 @@ def test_only_a_load_balancer_of_the_operator_is_named_as_not_copied(tmp_path: P
     assert compared(tmp_path) == [naming("/etc/haproxy/haproxy.cfg")]
     write(tmp_path / "n1/etc", {"systemd/system/haproxy.service.d/scaler.conf": "[Service]"})
     assert compared(tmp_path) == []
+
+
+def test_a_master_that_is_down_keeps_no_worker_from_joining() -> None:
+    errors, warnings = {"m1": UnreachableError("no answer")}, list[str]()
+
+    def run(master: Host, argv: list[str]) -> SshResult:
+        if master.name in errors:
+            raise errors[master.name]
+        return SshResult(0, "10.0.0.1 n1" if argv[0] == "cat" else "", "")
+
+    def names_on() -> tuple[str, ...]:
+        cluster = examples.cluster(masters=(host("m1", 21), host("m2", 22)), etcd=(), workers=(N1,), standby=())
+        session = cast("Any", SimpleNamespace(cluster=cluster, ssh=SimpleNamespace(run=run)))
+        model = model_of(worker(1)).model_copy(update={"control_plane": ControlPlane(needs_names=True)})
+        return entries_to_add(session, model, examples.state(), [NEW], warnings.append).names_on
+
+    assert (names_on(), warnings) == (("m2",), [naming("m1", "10.0.0.9 new", "/etc/hosts")])
+    errors["m2"] = errors["m1"]
+    with pytest.raises(UnreachableError):
+        names_on()
+    errors = {"m1": LoginError("refused")}
+    with pytest.raises(LoginError):
+        names_on()
