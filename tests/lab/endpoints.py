@@ -141,9 +141,8 @@ class MovingCluster:
 
     def create_workloads(self) -> None:
         """Start a pod on each worker, and create the objects in which kubeadm names the endpoint."""
-        text = (
-            f"apiVersion: v1\nkind: Config\nclusters:\n- name: a\n  cluster:\n    server: https://{self.server('m1')}\n"
-        )
+        endpoint = read_cluster(str(self.inventory)).settings.api_endpoint
+        text = f"apiVersion: v1\nkind: Config\nclusters:\n- name: a\n  cluster:\n    server: https://{endpoint}\n"
         main = {"name": "main", "image": images.BUSYBOX_TAG, "command": ["sh", "-c", "cat /config/*; sleep 86400"]}
         pod, labels = {"containers": [main], "terminationGracePeriodSeconds": 1}, {"app": AGENT}
         agent = pod | {

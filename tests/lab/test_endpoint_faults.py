@@ -118,6 +118,8 @@ def test_a_killed_run_is_resumed_and_loses_no_write(cluster: MovingCluster) -> N
             argv = ("runs", "resume", kill_at(cluster, kind, step, *argv))
         cluster.does(*argv, "--yes")
     must_use(cluster, f"{cluster.vip}:8443")
+    # As long as m1 was the endpoint, add-master could not restart its API server for the new members of etcd.
+    cluster.does("add-master", "m1", "--yes")
     assert cluster.does("status", "--wait=2m")["problems"] == []
 
 

@@ -18,7 +18,7 @@ from tests.lab.writing import Written, writing
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.long]
 
 KINDS = {
     "haproxy": (),
@@ -45,7 +45,7 @@ def add(cluster: Cluster, new: tuple[str, ...]) -> tuple[int, dict[str, Any]]:
     scope="module",
     params=[
         pytest.param(("haproxy", ("m2",)), id="to two"),
-        *(pytest.param((kind, ("m2", "m3")), marks=pytest.mark.long, id=f"to three, {kind}") for kind in KINDS),
+        *(pytest.param((kind, ("m2", "m3")), id=f"to three, {kind}") for kind in KINDS),
     ],
 )
 def grown(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Grown]:

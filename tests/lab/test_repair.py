@@ -13,7 +13,7 @@ from tests.lab.test_reboot import boots, count_boots, is_ready
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
 def test_a_job_reboots_a_worker_whose_kubelet_has_stopped(cluster: Cluster) -> None:

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import base64
 import json
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.gateways.local.process import ProcessError, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
@@ -66,9 +66,6 @@ def adopted_cluster(layout: LabLayout, home: Path) -> Iterator[MovingCluster]:
         found.put_on_standby("m2", "m3", "n3")
         code, result = found.json("adopt", "--refresh", "--with-keys", "--name", "prod")
         assert code == 0, result
-        # A container cannot raise its limit of open files.
-        with (home / "prod/group_vars/all.yml").open("a") as variables:
-            variables.write("haproxy_maxconn: 400\n")
         yield MovingCluster(Lab(foreign.NAME), home / "prod", found.environment)
 
 
@@ -138,6 +135,10 @@ def test_the_endpoint_moves_and_workers_change_only_their_server(
     moved = cluster.does("set-endpoint", "--vip", cluster.vip, "--yes")
     assert naming("m1", "restart") in moved["plan"]["warnings"]
     assert cluster.served_names("m1") == {*before.names, cluster.vip}
+    if kind in {"hard-way", "opt-kubernetes", "kubeasz"}:
+        # The certificate is the client certificate for kubelets too: its first use closes the connections to them.
+        with suppress(ProcessError):
+            cluster.kubectl("logs", "n1")
     assert cluster.named_endpoints() == [new] * 4
     after = cluster.files(*WORKERS)
     for name in WORKERS:

@@ -51,6 +51,7 @@ def filler(cluster: Cluster, node: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"filler-{node}"}, "spec": spec}
 
 
+@pytest.mark.long
 def test_a_full_cluster_gets_another_node(cluster: Cluster) -> None:
     cluster.have_workers()
     with existing(cluster, filler(cluster, "m1")):
