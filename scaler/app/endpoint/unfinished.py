@@ -39,7 +39,9 @@ def _unfinished_moves(cluster: Cluster) -> Iterator[tuple[str, EndpointChange, G
 
 def is_affected(plan: Plan) -> bool:
     """Return whether ``plan`` is another change that uses the load balancers."""
-    tags = plan.batches("sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer")
+    tags = plan.batches(
+        "sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer", "resets-balancer"
+    )
     return bool(tags) and not (plan.endpoint or plan.without_api)
 
 
