@@ -316,7 +316,8 @@ def test_reports_dns_without_endpoints(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("vip_of", "line"), [("", "no load balancer holds VIP 10.0.0.100"), ("lb2", "")])
 def test_reports_a_vip_that_no_load_balancer_holds(plane: FakeControlPlane, vip_of: str, line: str) -> None:
-    plane.holder = vip_of
+    for name in plane.balancers.keys() - {vip_of}:
+        plane._stop(plane.machines[name], "keepalived.service")
     assert messages(collect(plane)) == ([line] if line else [])
 
 
