@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 BY_HAND = "set up or stop the load balancer by hand, then change the group 'loadbalancers' in the inventory"
 # The default of the role haproxy. Each connection takes two files, and health checks take some more.
 _DEFAULT_MAXCONN, _SPARE_CONNECTIONS = 20000, 50
+_CONNECTIONS_PER_HOST = 20
 _OTHER_HOST = "choose another host for the load balancer (--loadbalancers in set-endpoint)"
 
 
@@ -35,6 +36,13 @@ def why_foreign(cluster: Cluster, host: Host, facts: BalancerFacts) -> str:
     if backends and all(backends.isdisjoint(each.aliases) for each in cluster.hosts().values()):
         return f"{program} serves another cluster ({', '.join(sorted(backends))})"
     return ""
+
+
+def default_maxconn(cluster: Cluster, facts: BalancerFacts) -> int:
+    """Return the default of haproxy_maxconn; an adopted cluster gets a container's limit, if that is enough."""
+    possible = facts.open_files // 2 - _SPARE_CONNECTIONS
+    enough = cluster.settings.adopted and possible >= _CONNECTIONS_PER_HOST * len(cluster.hosts())
+    return min(possible, _DEFAULT_MAXCONN) if enough else _DEFAULT_MAXCONN
 
 
 def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFacts) -> Iterator[Violation]:
@@ -57,7 +65,7 @@ def violations(cluster: Cluster, target: Cluster, host: Host, facts: BalancerFac
     if settings.vip and "nginx" in facts.running and f"listen {host.address}:{port};" in facts.files["nginx"]:
         yield Violation(f"nginx listens only at {host.address}, and a reload cannot add the VIP", _OTHER_HOST)
     possible = facts.open_files // 2 - _SPARE_CONNECTIONS
-    wanted = int(str(target.variables_of(host).get("haproxy_maxconn", _DEFAULT_MAXCONN)))
+    wanted = int(str(target.variables_of(host).get("haproxy_maxconn", default_maxconn(target, facts))))
     if program == "haproxy" and not own_ports and wanted > possible:
         message = f"HAProxy cannot have {wanted} connections with the host's limit of {facts.open_files} open files"
         yield Violation(message, f"set haproxy_maxconn: {possible} in the inventory")

@@ -23,7 +23,7 @@ def status(bind):
 
 def late(_signal, _frame):
     """End a look that takes too long."""
-    raise TimeoutError(f"no answer within {SECONDS} s")
+    raise TimeoutError("no answer within {} s".format(SECONDS))
 
 
 def main():

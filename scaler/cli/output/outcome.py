@@ -48,7 +48,7 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
     if not failed:
         return None
     left = outcome.left if outcome else {}
-    reasons = [(name, f"{name}: {reason}") for name, reason in failed.items()]
+    reasons = [(name, f"{name}: {reason.removeprefix(f'{name}: ')}") for name, reason in failed.items()]
     reasons += [(name, f"{name}: left as it is: {reason}") for name, reason in left.items()]
     succeeded, waiting = (outcome.succeeded, outcome.waiting) if outcome else ((), ())
     reasons += [(name, f"{name}: skipped: the run stopped earlier") for name in waiting]

@@ -13,10 +13,12 @@ from typing import TYPE_CHECKING, Any
 from scaler.drivers import lb
 from scaler.drivers.lb.on_hosts import FIRST_PRIORITY, read_keepalived
 from scaler.errors import ScalerError, StepError
+from scaler.facts import balancer_host
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each, vrrp
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import edited_files
+from scaler.preflight.balancers import default_maxconn
 from scaler.steps.base import must_run, run_playbook, without
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import clients, driver_of, must_serve
@@ -85,7 +87,11 @@ def _context_for(context: StepContext, target: Cluster) -> StepContext:
 
 
 def _balancer(context: StepContext, host: Host) -> lb.Balancer:
-    return lb.Balancer(host.name, _with_defaults(context, host, scaler_adopted=context.cluster.settings.adopted))
+    cluster, defaults = context.cluster, {}
+    if cluster.settings.adopted:
+        facts = balancer_host.inspect(context.ssh, host, cluster.settings)
+        defaults = {"scaler_adopted": True, "haproxy_maxconn": default_maxconn(cluster, facts)}
+    return lb.Balancer(host.name, _with_defaults(context, host, **defaults))
 
 
 def _with_defaults(context: StepContext, host: Host, **defaults: Any) -> Host:  # noqa: ANN401 - variables of roles
