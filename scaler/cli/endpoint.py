@@ -32,7 +32,9 @@ def set_endpoint(
     loadbalancers: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="HOST,...", help="The hosts for load balancers; several need --vip.", autocompletion=names.hosts
+            metavar="HOSTS",
+            help="The hosts for load balancers, separated by commas; several need --vip.",
+            autocompletion=names.hosts,
         ),
     ] = None,
     address: Annotated[

@@ -237,6 +237,8 @@ class Status(AliasedValue):
     answered_by: str = Field(default="", validation_alias="told_by", serialization_alias="told_by")
     # HOST:PORT of the API server of that master.
     answered_at: str = Field(default="", exclude=True)
+    # The hosts that set-endpoint has left out; read only if a node is not Ready.
+    not_moved: tuple[str, ...] = Field(default=(), exclude=True)
     single_point_of_failure: SinglePoint | None = Field(default=None, exclude_if=lambda value: value is None)
     version: str = ""
     cni: str = ""

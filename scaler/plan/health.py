@@ -245,12 +245,15 @@ def _nodes(status: Status) -> Iterator[Problem]:
             continue
         yield from _addresses(node, master=node.name in masters)
         if not node.ready:
+            advice = "run there: journalctl -u kubelet -n 50"
+            if node.name in status.not_moved:
+                advice = f"move it to the new endpoint: scaler set-endpoint --address {status.endpoint}; or {advice}"
             yield Problem(
                 node=node.name,
                 kind="not ready",
                 reason=node.why,
                 message=f"node {node.name} is not Ready: {node.why}",
-                next=f"check that {node.name} is powered on; then run there: journalctl -u kubelet -n 50",
+                next=f"check that {node.name} is powered on; then {advice}",
                 down_host=node.name,
             )
         # Some installers cordon masters instead of tainting them, and do not set the role control-plane.

@@ -29,6 +29,8 @@ CASES = Path(__file__).parent / "cases"
 MASTERS = [host(f"m{number}", 10 + number) for number in (2, 3, 4, 5)]
 MEMBERS = [host(f"e{number}", 40 + number) for number in (1, 2, 3, 4)]
 HOSTS = {host.name: host for host in (M1, W1, N1, N2, *MASTERS, *MEMBERS)}
+# The endpoint of the example is a single point of failure, so each plan would have that warning.
+BEHIND_SITE_BALANCER = {"api_endpoint": "192.0.2.100:6443"}
 KEYS = {"settings", "workers", "state", "request", "steps", "present", "refusal"}
 CONTROL_PLANE = KEYS | {"masters", "etcd", "voters", "backends", "allow_even", "warnings"}
 
@@ -58,7 +60,7 @@ def _read(path: Path, keys: set[str]) -> tuple[dict[str, Any], Cluster, ClusterS
         "workers": workers,
         "standby": tuple(each for each in (N1, N2) if each not in workers),
     }
-    known = cluster(settings=settings(**case.get("settings", {})), **groups)
+    known = cluster(settings=settings(**BEHIND_SITE_BALANCER | case.get("settings", {})), **groups)
     return case, known, state(*map(_node, case.get("state", [])))
 
 

@@ -121,10 +121,8 @@ def _with_hosts(
             continue
         if (edits := found.edits(cluster, host, change)) or found.pending:
             services = {*found.pending, *(name for each in edits for name in each.restarts)} & found.services.keys()
-            files[host.name], restarts[host.name] = (
-                tuple(sorted({each.path for each in edits})),
-                tuple(sorted(services)),
-            )
+            files[host.name] = tuple(sorted({each.path for each in edits}))
+            restarts[host.name] = tuple(sorted(services))
             if units := sorted({unit for name in services for unit in found.services[name].runtimes}):
                 runtimes[host.name] = f"{host.name}: systemd restarts {', '.join(units)} too, which can stop all pods"
     if refused := [(name, why) for name, why in runtimes.items() if name not in change.runtime_restarts]:

@@ -37,6 +37,15 @@ def _unfinished_moves(cluster: Cluster) -> Iterator[tuple[str, EndpointChange, G
             yield run.name, change.model_copy(update={"confirmed": confirmed}), refusal
 
 
+def left_out_hosts(cluster: Cluster) -> tuple[str, ...]:
+    """Return the hosts that the last finished move has left out; they may still use a former endpoint."""
+    plans = (run.plan for run in reversed(history.runs(cluster.name)) if run.status == "done")
+    last = next(
+        (plan.endpoint for plan in plans if isinstance(plan, Plan) and plan.endpoint and not plan.rolls_back), None
+    )
+    return tuple(last.away) if last and not cluster.settings.balancer_on_each_node else ()
+
+
 def is_affected(plan: Plan) -> bool:
     """Return whether ``plan`` is another change that uses the load balancers."""
     tags = plan.batches(

@@ -50,9 +50,8 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
     warnings = [each for host in hosts for each in _warnings(cluster, host, facts.get(host.name))]
     if members:
         plan = load_balancers.removal(cluster, hosts, dead=dead, sets_peers=_check_remaining(session, target, plan))
-        warnings += member_lists.balancer_warnings(plan, cluster, session.balancers_down) + single_point_warnings(
-            target
-        )
+        warnings += member_lists.balancer_warnings(plan, cluster, session.balancers_down)
+        warnings += single_point_warnings(target)
     absent = tuple(name for name in names if cluster.host_named(name) not in hosts)
     return plan.model_copy(
         update={"present": absent, "warnings": tuple(warnings), "skipped": session.skipped_balancers}

@@ -10,6 +10,7 @@ from cryptography import x509
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
+from scaler.app.endpoint.unfinished import left_out_hosts
 from scaler.app.leaving_hosts import is_silent
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
@@ -187,6 +188,7 @@ def _combine(
         cni_etcd_list=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
         missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
+        not_moved=() if all(node.ready for node in nodes or ()) else left_out_hosts(cluster),
         runs=history.summaries(cluster.name),
         lock=lock.inspect(cluster.name),
         lease=None if system is None else lease.summary(system),

@@ -65,9 +65,11 @@ def choose(
     for name in names if new is None else ():
         if (host := cluster.host_named(name)) is None:
             candidates = host_list(host.name for host in cluster.standby) or "none"
+            # set-endpoint has no --name.
+            other_way = "add it to 'standby'" if to_be == "load balancer" else "give an address or DNS name with --name"
             raise InputError(
                 f"{name} is not in {cluster.hosts_file}",
-                hint="hosts on standby: " + candidates + "; or give an address or DNS name with --name",
+                hint=f"hosts on standby: {candidates}; or {other_way}",
             )
         chosen.append(host)
     _must_be_distinct(chosen)

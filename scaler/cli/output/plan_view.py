@@ -131,7 +131,9 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
                 before = {host.name for host in groups[name]} - joining | (leaving if name == group else set())
                 after = before - leaving | joining
                 yield f"{'etcd members' if name == 'etcd' else name} {len(before)} {arrow} {len(after)}"
-            yield from [_balancer_count(plan, cluster, arrow)] if plan.batches("adds-balancer") else []
+            leaves_too = group == "masters" and any(host.name in leaving for host in cluster.loadbalancers)
+            if plan.batches("adds-balancer") or (leaves_too and not plan.without_api):
+                yield _balancer_count(plan, cluster, arrow)
         else:
             yield (
                 f"{_count(len(plan.hosts), 'host')} {plan.result or 'changed'}"

@@ -45,7 +45,9 @@ class FinishMove(FixedDescription, NoUndo):
             context.postpone(
                 "kubeconfigs", f"those of people and pipelines still name {change.old}: write {change.new}"
             )
-        if lines := _direct_clients(context, change):
+        # scaler's own requests still use the old endpoint, but their connections are short.
+        first = _direct_clients(context, change)
+        if lines := first and [line for line in _direct_clients(context, change) if line in first]:
             context.postpone("clients", "\n  ".join([f"connected to a master directly; use {change.new}:", *lines]))
         return on_reachable(context, reached, partial(edits.delete_record, context), change.command)
 

@@ -145,9 +145,9 @@ def _configure(context: StepContext, hosts: Sequence[Host], masters: Sequence[Ho
 def _must_hear_holder(context: StepContext, host: Host) -> None:
     """Raise StepError if Keepalived on ``host`` would become a second holder of the VIP."""
     settings = context.cluster.settings
-    if not holds_vip(context, host) and settings.vrrp_router_id not in {
-        a.router for a in vrrp.listen(context.ssh, host)
-    }:
+    if holds_vip(context, host):
+        return
+    if all(each.router != settings.vrrp_router_id for each in vrrp.listen(context.ssh, host)):
         raise StepError(
             f"it receives no VRRP advertisements from the holder of the VIP {settings.vip}",
             hint="allow IP protocol 112 between the load balancers, and check keepalived_peers if it is set",

@@ -52,7 +52,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
     monkeypatch.setattr(control_plane, "fetch_keys", fetch_keys)
     monkeypatch.setattr(in_place, "find", lambda *_: [])
     results = {"_fetch_kubectl": tmp_path / "known_hosts", "read_api": cluster.api, "interfaces": ()}
-    for name in (*results, "_connect", "_use_endpoint"):
+    for name in (*results, "_connect", "_use_endpoint", "_working_endpoint"):
         monkeypatch.setattr(service, name, lambda *_, name=name: results.get(name))
     with sshd(tmp_path) as server, jump_host(tmp_path) as jump:
         (tmp_path / "bin" / "needs-password").touch()

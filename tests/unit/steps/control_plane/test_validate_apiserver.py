@@ -76,9 +76,9 @@ def test_another_encryption_key_is_refused(plane: FakeControlPlane) -> None:
 
 def test_a_certificate_that_lacks_a_name_is_reported_with_that_name(plane: FakeControlPlane) -> None:
     STEP.apply(plane.context, [M2])
-    full = FakeControlPlane.host("lb3")
-    plane.context.cluster = plane.context.cluster.model_copy(update={"loadbalancers": (full,)})
-    assert "m2: its API server does not answer as lb3: Hostname mismatch" in STEP.apply(plane.context, [M2])["m2"]
+    settings = plane.settings.model_copy(update={"kube_apiserver_cert_sans": ("api",)})
+    plane.context.cluster = plane.context.cluster.model_copy(update={"settings": settings})
+    assert "m2: its API server does not answer as api: Hostname mismatch" in STEP.apply(plane.context, [M2])["m2"]
 
 
 @pytest.mark.parametrize("name", ["m1", "lb1", "lb2"])

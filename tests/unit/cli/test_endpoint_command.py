@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.engine.journal import Journal
-from scaler.gateways.kube import endpoint
+from scaler.facts import api_clients
+from scaler.gateways.kube import endpoint, resources
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
 from tests.fakes.certificates import certificates_of
 from tests.fakes.endpoint import MovingCluster
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.engine.events import Event
+    from scaler.model.api_clients import HostClients
 
     Build = Callable[..., MovingCluster]
 
@@ -207,6 +209,41 @@ def test_a_client_that_still_connects_directly_is_named(build: Build) -> None:
     cluster = build()
     cluster.machines["w2"].kubeconfigs["backup"] = ("/etc/backup.conf", f"https://{OLD}")
     assert move()["later"]["clients"].splitlines()[1:] == [naming("w2", "backup", "m1")]
+
+
+def test_a_single_request_of_scaler_is_no_client(build: Build, monkeypatch: pytest.MonkeyPatch) -> None:
+    build()
+    inspect, requests = api_clients.inspect, [("10.0.0.1", "10.0.0.200")]
+
+    def with_request(*args: Any) -> HostClients:
+        found = inspect(*args)
+        return found.model_copy(update={"incoming": (*found.incoming, requests.pop())}) if requests else found
+
+    monkeypatch.setattr(api_clients, "inspect", with_request)
+    assert ("clients" in move()["later"], requests) == (False, [])
+
+
+def test_status_names_the_command_for_a_node_that_was_left_out_and_is_not_ready(build: Build) -> None:
+    cluster = build()
+
+    def nodes_to_move() -> list[str]:
+        for name in ("w1", "w2"):
+            status = {"conditions": [{"type": "Ready", "status": "Unknown"}]}
+            cluster.session().kube.patch(resources.NODES, name, {"status": status}, subresource="status")
+        return [each["message"] for each in run("status")["data"]["problems"] if f"--address {NEW}" in each["next"]]
+
+    cluster.power("w1", on=False)
+    move()
+    assert [each for each in nodes_to_move() if "Ready" in each] == [naming("w1")]
+    cluster.power("w1", on=True)
+    move()
+    assert nodes_to_move() == []
+
+
+def test_an_unknown_host_gets_a_hint_without_options_that_the_command_lacks(build: Build) -> None:
+    build()
+    hint = move("--loadbalancers", "lb9", ok=False)["hint"]
+    assert (hint, "--name" in hint) == (naming("lb3", "standby"), False)
 
 
 def test_bad_endpoints_are_refused_before_any_change(build: Build) -> None:
