@@ -443,12 +443,13 @@ class FakeControlPlane:
             self.etcd.stop(machine.host.address)
         machine.units.discard(unit)
 
+    def _has_clients(self, balancer: str) -> bool:
+        # A balancer that never gets the VIP has no clients.
+        return not self.settings.vip or KEEPALIVED in self.machines[balancer].units
+
     def _stopped(self, machine: Machine, how: str) -> None:
         for name, balancer in self.balancers.items():
-            # A balancer that never gets the VIP has no clients.
-            if self.settings.vip and KEEPALIVED not in self.machines[name].units:
-                continue
-            if APISERVER in machine.units and machine.host.address in balancer.sends_to:
+            if self._has_clients(name) and APISERVER in machine.units and machine.host.address in balancer.sends_to:
                 self.outages.append(f"{machine.host.name} was {how} while {name} sent to it")
 
     def _roll(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above

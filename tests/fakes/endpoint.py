@@ -58,6 +58,12 @@ class MovingCluster(CertifiedCluster):
         machine = self._at(address)
         return bool(machine and not self.fakes.ssh.machines[machine.host.name].unreachable and super().ready(address))
 
+    def _has_clients(self, balancer: str) -> bool:
+        """A new load balancer has no clients while all hosts use the inventory's endpoint or a master."""
+        used = {server for name in self.services for server in self.servers(name)} - {self.settings.api_endpoint}
+        is_new = balancer not in self.groups()["loadbalancers"]
+        return any(map(self.balancer_at, used)) if is_new else super()._has_clients(balancer)
+
     def _certificate(self, master: str) -> bytes:
         return bundles.as_pem(self.loaded[master, "kube-apiserver"][0])
 
