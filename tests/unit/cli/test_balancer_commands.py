@@ -213,7 +213,8 @@ def test_new_masters_become_load_balancers_and_outlive_the_first(build: Build) -
     run("add-master m2 m3")
     assert_balancers(plane, "m1", "m2", "m3")
     lose(plane, "m1")
-    assert "load balancers 3 → 2" in invoke_cli("remove-master", "m1", "--dead", "--allow-even", "--yes").output
+    assert "load balancers 3 → 2" in invoke_cli("remove-master", "m1", "--dead", "--allow-even", "--plan").output
+    run("remove-master m1 --dead --allow-even")
     assert_balancers(plane, "m2", "m3")
 
 
