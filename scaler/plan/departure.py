@@ -118,9 +118,9 @@ class Departure:
             if program.name in _COMPONENTS and not program.in_pod
         ]
 
-    def connections(self, state: ClusterState) -> list[str]:
-        """Return a line for each client that is connected to a leaving master directly, and does not fail over."""
-        return [*_by_hosts(self._programs()), *_by_hosts(self._unknown_clients(state))]
+    def clients(self, state: ClusterState) -> set[tuple[str, str]]:
+        """Return the host and a description of each direct client of a leaving master that does not fail over."""
+        return {*self._programs(), *self._unknown_clients(state)}
 
     def warnings(self, state: ClusterState) -> list[str]:
         """Return warnings about connections and kubeconfigs that will stop working, and about unchecked hosts."""
@@ -128,10 +128,10 @@ class Departure:
         instead = f"https://{settings.api_endpoint}"
         if settings.balancer_on_each_node:
             instead = f"https://127.0.0.1:{settings.local_api_port} on a worker, elsewhere {instead}"
-        connections = self.connections(state)
+        connections = [*group_hosts(self._programs()), *group_hosts(self._unknown_clients(state))]
         sections = {
             f"these clients are connected to {names} directly and would lose the API; use {instead}": connections,
-            f"these kubeconfigs name {names} and are not changed; use {instead}": _by_hosts(self._kubeconfigs()),
+            f"these kubeconfigs name {names} and are not changed; use {instead}": group_hosts(self._kubeconfigs()),
             f"these hosts were not checked for clients of {names}": list(self._unchecked()),
         }
         found = ["\n  ".join([f"{title}:", *lines]) for title, lines in sections.items() if lines]
@@ -215,7 +215,7 @@ class Departure:
             for name, report in self._staying_reports()
             if not report.complete
         )
-        yield from _by_hosts([*self.failures.items(), *late])
+        yield from group_hosts([*self.failures.items(), *late])
         read = {*self.reports, *self.failures}
         if skipped := [host.name for host in self.cluster.working() if host.name not in read]:
             more = f" and {len(skipped) - _SHOWN} more" if len(skipped) > _SHOWN else ""
@@ -240,7 +240,7 @@ class Departure:
         return [f"no master that stays has an administrator's kubeconfig: {keep}"]
 
 
-def _by_hosts(findings: Iterable[tuple[str, str]]) -> list[str]:
+def group_hosts(findings: Iterable[tuple[str, str]]) -> list[str]:
     """Return one line for each finding, with all hosts that have it."""
     hosts = dict[str, set[str]]()
     for host, finding in findings:

@@ -10,7 +10,7 @@ from scaler.errors import ScalerError
 from scaler.facts import api_clients
 from scaler.gateways.ssh import on_each
 from scaler.model.state import NO_CLUSTER
-from scaler.plan.departure import Departure
+from scaler.plan.departure import Departure, group_hosts
 from scaler.steps.base import FixedDescription, NoUndo, without
 from scaler.steps.certs.renew import on_reachable
 from scaler.steps.endpoint import edits
@@ -47,12 +47,12 @@ class FinishMove(FixedDescription, NoUndo):
             )
         # scaler's own requests still use the old endpoint, but their connections are short.
         first = _direct_clients(context, change)
-        if lines := first and [line for line in _direct_clients(context, change) if line in first]:
+        if lines := group_hosts(first and first & _direct_clients(context, change)):
             context.postpone("clients", "\n  ".join([f"connected to a master directly; use {change.new}:", *lines]))
         return on_reachable(context, reached, partial(edits.delete_record, context), change.command)
 
 
-def _direct_clients(context: StepContext, change: EndpointChange) -> list[str]:
+def _direct_clients(context: StepContext, change: EndpointChange) -> set[tuple[str, str]]:
     cluster, port = context.cluster, context.cluster.settings.api_server_port
     masters = [master for master in without(context.masters, change.away) if change.name not in master.aliases]
     balancers = [each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)]
@@ -65,7 +65,7 @@ def _direct_clients(context: StepContext, change: EndpointChange) -> list[str]:
     read(masters)
     connected = search.connected() - {*search.reports, *change.away}
     read([host for name, host in cluster.hosts().items() if name in connected])
-    return search.connections(NO_CLUSTER)
+    return search.clients(NO_CLUSTER)
 
 
 FINISH_MOVE = FinishMove()

@@ -211,16 +211,20 @@ def test_a_client_that_still_connects_directly_is_named(build: Build) -> None:
     assert move()["later"]["clients"].splitlines()[1:] == [naming("w2", "backup", "m1")]
 
 
-def test_a_single_request_of_scaler_is_no_client(build: Build, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("lasting", [[], ["10.0.0.201"]])
+def test_a_single_request_of_scaler_is_no_client_and_hides_none(
+    build: Build, monkeypatch: pytest.MonkeyPatch, lasting: list[str]
+) -> None:
     build()
-    inspect, requests = api_clients.inspect, [("10.0.0.1", "10.0.0.200")]
+    inspect, readings = api_clients.inspect, iter([["10.0.0.200", *lasting]])
 
     def with_request(*args: Any) -> HostClients:
-        found = inspect(*args)
-        return found.model_copy(update={"incoming": (*found.incoming, requests.pop())}) if requests else found
+        found, more = inspect(*args), [("10.0.0.1", address) for address in next(readings, lasting)]
+        return found.model_copy(update={"incoming": (*found.incoming, *more)})
 
     monkeypatch.setattr(api_clients, "inspect", with_request)
-    assert ("clients" in move()["later"], requests) == (False, [])
+    lines = move()["later"].get("clients", "").splitlines()[1:]
+    assert [line.split(":")[0].strip() for line in lines] == lasting
 
 
 def test_status_names_the_command_for_a_node_that_was_left_out_and_is_not_ready(build: Build) -> None:
