@@ -103,6 +103,14 @@ class Foreign(NamedTuple):
             found = pool.map(lambda host: json.loads(host.exec(["python3", "-c", FILES]).out), running.values())
             return dict(zip(running, found, strict=True))
 
+    def move_registry(self, name: str) -> None:
+        """Serve the images from another host than m1, as a site's registry does not fail with a master."""
+        for path in ("/etc/registry.conf", "/etc/systemd/system/registry.service"):
+            self.hosts[name].exec(["tee", path], stdin=self.shell("m1", f"cat {path}"))
+        self.shell(name, "systemctl enable --now registry")
+        for each in self.hosts:
+            self.shell(each, f"sed -i 's/.* scaler.local$/{self.hosts[name].address} scaler.local/' /etc/hosts")
+
     def put_on_standby(self, *names: str) -> None:
         path = self.home / "prod" / "hosts.yml"
         hosts = "".join(f"\n        {name}:\n          ansible_host: {self.hosts[name].address}" for name in names)

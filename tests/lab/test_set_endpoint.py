@@ -63,6 +63,7 @@ def released_cluster(home: Path) -> Iterator[MovingCluster]:
 def adopted_cluster(layout: LabLayout, home: Path) -> Iterator[MovingCluster]:
     options = ["--network=calico-vxlan"] if layout is LabLayout.kubeasz else []
     with foreign.adopted(layout, home, options, ["--masters", "3"]) as found:
+        found.move_registry("n2")
         found.put_on_standby("m2", "m3", "n3")
         code, result = found.json("adopt", "--refresh", "--with-keys", "--name", "prod")
         assert code == 0, result
