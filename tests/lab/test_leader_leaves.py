@@ -13,10 +13,10 @@ from tests.lab.writing import writing
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 
-@pytest.mark.parametrize("count", [3, 2])
+@pytest.mark.parametrize("count", [pytest.param(3, marks=pytest.mark.long), 2])
 def test_it_leaves_and_every_write_is_answered_within_a_second(fronted: Cluster, count: int) -> None:
     Masters(fronted).at(count)
     leader = f"m{count}"
