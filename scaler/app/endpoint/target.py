@@ -117,6 +117,6 @@ def _must_be_installable(cluster: Cluster, staying: Sequence[str]) -> None:
     if staying and settings.vip:
         raise GuardError(
             f"{', '.join(staying)} cannot serve a new endpoint while clients use the VIP {settings.vip} there",
-            hint="name other hosts with --loadbalancers; or first move the clients to a master: "
+            hint="name other hosts with --loadbalancers; or first move the clients to any running master: "
             f"scaler set-endpoint --address {settings.endpoint_for(cluster.masters[0], master=True)}",
         )

@@ -115,14 +115,32 @@ def has_wrong_address(kube: Kube, host: Host, address: str, address_of: Callable
 def why_not_ready(kube: Kube, daemonset: DaemonSet, node: str) -> str:
     """Return why no pod of ``daemonset``, or of its twin for another architecture, is Ready on ``node``; else empty."""
     for pod in kube.get(resources.PODS, namespace=daemonset.namespace, fields=f"spec.nodeName={node}"):
-        owners = [each["name"] for each in pod["metadata"].get("ownerReferences") or () if each["kind"] == "DaemonSet"]
+        owners = _owners(pod)
         drivers = {network_driver(owner, pod.get("spec", {})) for owner in owners} - {""}
         if daemonset.name in owners or daemonset.driver in drivers:
-            status = pod.get("status", {})
-            if any(c["type"] == "Ready" and c["status"] == "True" for c in status.get("conditions") or ()):
-                return ""
-            return f"pod {pod['metadata']['name']} is not Ready: {_why_not_ready(kube, daemonset, pod)}"
+            return _pod_problem(kube, daemonset, pod)
     return f"no pod of DaemonSet {daemonset.namespace}/{daemonset.name} runs there"
+
+
+def agent_problems(kube: Kube, node: str) -> list[str]:
+    """Return why pods of DaemonSets in the host's network, as any network's agent is, are not Ready on ``node``."""
+    return [
+        problem
+        for pod in kube.get(resources.PODS, fields=f"spec.nodeName={node}")
+        if pod["spec"].get("hostNetwork")
+        for owner in _owners(pod)
+        if (problem := _pod_problem(kube, DaemonSet(owner, pod["metadata"]["namespace"], "", {}, ready=1), pod))
+    ]
+
+
+def _owners(pod: JsonObject) -> list[str]:
+    return [each["name"] for each in pod["metadata"].get("ownerReferences") or () if each["kind"] == "DaemonSet"]
+
+
+def _pod_problem(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
+    if any(c["type"] == "Ready" and c["status"] == "True" for c in pod.get("status", {}).get("conditions") or ()):
+        return ""
+    return f"pod {pod['metadata']['name']} is not Ready: {_why_not_ready(kube, daemonset, pod)}"
 
 
 def _why_not_ready(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from scaler.drivers.cni.daemonset import agent_problems
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.watch import Watcher
@@ -56,6 +58,8 @@ class JoinKubelets:
                 join.start.add_done_callback(watcher.wake)
             for join in watcher.wait_while(lambda: _advance(context, watcher, joins), timeout=JOIN_SECONDS):
                 join.failure = f"not Ready after {limit_text(JOIN_SECONDS)}: {join.why}"
+                with suppress(ScalerError):
+                    join.failure = "\n".join([join.failure, *agent_problems(context.kube, join.host.name)])
             for host in hosts:
                 delete_used_token(context, host.name)
             failures = {join.host.name: join.failure for join in joins if join.failure}

@@ -164,6 +164,17 @@ def test_the_timeouts_message_names_a_cni_that_is_not_ready(joining: Joining) ->
     assert failures["n1"] == naming("not Ready", "120 s", joining.kubelets.why)
 
 
+def test_the_timeouts_message_names_the_network_pod_that_does_not_start(joining: Joining) -> None:
+    joining.kubelets.ready = lambda *_: False
+    joining.start()
+    joining.kube.pod_starts = lambda _: False
+    joining.kube.add_pod("calico-node-x", "n1", "DaemonSet/calico-node", hostNetwork=True)
+    joining.kube.add_pod("log-agent-x", "n1", "DaemonSet/log-agent")
+    failures = STEP.apply(joining.context, joining.hosts)
+    assert failures["n1"] == naming("not Ready", "calico-node-x", "Pending")
+    assert ("log-agent" in failures["n1"], "calico" in failures["n2"]) == (False, False)
+
+
 def test_a_host_that_dies_fails_before_the_deadline_and_the_others_join(joining: Joining) -> None:
     joining.ssh.machines["n1"].unreachable = True
     joining.start()
