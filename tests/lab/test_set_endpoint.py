@@ -135,6 +135,7 @@ def test_the_endpoint_moves_and_workers_change_only_their_server(
     old, new, files = cluster.server("m1"), f"{cluster.vip}:8443", cluster.files(*WORKERS)
     moved = cluster.does("set-endpoint", "--vip", cluster.vip, "--yes")
     assert naming("m1", "restart") in moved["plan"]["warnings"]
+    assert "not in the inventory" not in moved["later"].get("clients", "")
     assert cluster.served_names("m1") == {*before.names, cluster.vip}
     if kind in {"hard-way", "opt-kubernetes", "kubeasz"}:
         # The certificate is the client certificate for kubelets too: its first use closes the connections to them.

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import lb
 from scaler.errors import ScalerError
 from scaler.facts import api_clients
+from scaler.facts.scripts.api_clients import source_address
 from scaler.gateways.ssh import on_each
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.departure import Departure, group_hosts
@@ -45,7 +46,7 @@ class FinishMove(FixedDescription, NoUndo):
             context.postpone(
                 "kubeconfigs", f"those of people and pipelines still name {change.old}: write {change.new}"
             )
-        # scaler's own requests still use the old endpoint, but their connections are short.
+        # scaler still uses the old endpoint. Behind NAT or a jump host, its connections are known only by being short.
         first = _direct_clients(context, change)
         if lines := group_hosts(first and first & _direct_clients(context, change)):
             context.postpone("clients", "\n  ".join([f"connected to a master directly; use {change.new}:", *lines]))
@@ -65,7 +66,8 @@ def _direct_clients(context: StepContext, change: EndpointChange) -> set[tuple[s
     read(masters)
     connected = search.connected() - {*search.reports, *change.away}
     read([host for name, host in cluster.hosts().items() if name in connected])
-    return search.clients(NO_CLUSTER)
+    this_machine = set(map(source_address, search.addresses))
+    return {(host, client) for host, client in search.clients(NO_CLUSTER) if host not in this_machine}
 
 
 FINISH_MOVE = FinishMove()

@@ -12,6 +12,7 @@ from scaler.engine.journal import Journal
 from scaler.facts import api_clients
 from scaler.gateways.kube import endpoint, resources
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
+from scaler.steps.endpoint import finish
 from tests.fakes.certificates import certificates_of
 from tests.fakes.endpoint import MovingCluster
 from tests.messages import naming
@@ -29,12 +30,14 @@ if TYPE_CHECKING:
     Build = Callable[..., MovingCluster]
 
 OLD, VIP, NEW, SITE = "10.0.0.1:6443", "10.0.0.99", "10.0.0.99:8443", "10.0.0.98:443"
+THIS_MACHINE = "10.0.0.202"
 ONE_BALANCER = {"balancers": 1, "api_endpoint": "10.0.0.21:6443"}
 
 
 @pytest.fixture
 def build(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Build:
     numbers = count()
+    monkeypatch.setattr(finish, "source_address", lambda _: THIS_MACHINE)
 
     def create(**more: Any) -> MovingCluster:
         directory = tmp_path / str(next(numbers))
@@ -219,7 +222,7 @@ def test_a_single_request_of_scaler_is_no_client_and_hides_none(
     inspect, readings = api_clients.inspect, iter([["10.0.0.200", *lasting]])
 
     def with_request(*args: Any) -> HostClients:
-        found, more = inspect(*args), [("10.0.0.1", address) for address in next(readings, lasting)]
+        found, more = inspect(*args), [("10.0.0.1", address) for address in (THIS_MACHINE, *next(readings, lasting))]
         return found.model_copy(update={"incoming": (*found.incoming, *more)})
 
     monkeypatch.setattr(api_clients, "inspect", with_request)

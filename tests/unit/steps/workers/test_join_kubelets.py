@@ -171,7 +171,7 @@ def test_the_timeouts_message_names_the_network_pod_that_does_not_start(joining:
     joining.kube.add_pod("calico-node-x", "n1", "DaemonSet/calico-node", hostNetwork=True)
     joining.kube.add_pod("log-agent-x", "n1", "DaemonSet/log-agent")
     failures = STEP.apply(joining.context, joining.hosts)
-    assert failures["n1"] == naming("not Ready", "calico-node-x", "Pending")
+    assert failures["n1"] == naming("calico-node-x", "not Ready", "Pending")
     assert ("log-agent" in failures["n1"], "calico" in failures["n2"]) == (False, False)
 
 
