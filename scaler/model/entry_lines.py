@@ -30,6 +30,15 @@ def marked_nodes(text: str) -> set[str]:
     return {line or block for line, block in _MARKED.findall(text)}
 
 
+def addresses_by_name(lines: Sequence[str]) -> dict[str, set[str]]:
+    """Return the addresses of each name in the ``lines`` of an /etc/hosts."""
+    found = dict[str, set[str]]()
+    for address, *names in filter(None, (line.partition("#")[0].lower().split() for line in lines)):
+        for name in names:
+            found.setdefault(name, set()).add(address)
+    return found
+
+
 def with_nodes(lines: Sequence[str], nodes: Mapping[str, str], former: Collection[str]) -> tuple[str, ...]:
     """Return the ``lines`` of an /etc/hosts with the present ``nodes``, which are addresses by name, if they name any.
 

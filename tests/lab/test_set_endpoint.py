@@ -65,7 +65,7 @@ def adopted_cluster(layout: LabLayout, home: Path) -> Iterator[MovingCluster]:
     with foreign.adopted(layout, home, options, ["--masters", "3"]) as found:
         found.move_registry("n2")
         found.put_on_standby("m2", "m3", "n3")
-        code, result = found.json("adopt", "--refresh", "--with-keys", "--name", "prod")
+        code, result = found.json("adopt", "--refresh", "--with-keys", "--reference=n1", "--name", "prod")
         assert code == 0, result
         yield MovingCluster(Lab(foreign.NAME), home / "prod", found.environment)
 

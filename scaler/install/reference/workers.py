@@ -121,7 +121,7 @@ class ModelWorkers(WorkerInstaller):
             return NodeBuild()
         model = _without_ipv6_ranges(self.usable_model(), state)
         running = _read_running(session, model, state, progress)
-        warnings = tuple(self._compare(session, model, running)) if running else ()
+        warnings = (*self._compare(session, model, running), *_moved_names(model, running)) if running else ()
         return NodeBuild(MODEL_STEPS, copy_from_node(session, model, state, running, progress), warnings=warnings)
 
     def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
@@ -417,6 +417,17 @@ def _read_node(session: PlanningSession, model: WorkerModel, node: Node, *, indi
     host, pod_cidr = session.cluster.hosts()[node.name], session.cluster.settings.pod_cidr
     daemonset, paths = model.control_plane.network_daemonset, (*model.files, *model.programs)
     return worker.read(session.ssh, host, node, pod_cidr, daemonset=daemonset, paths=paths, indirect=indirect)
+
+
+def _moved_names(model: WorkerModel, running: RunningWorker) -> Iterator[str]:
+    """Yield a warning for each name, as of a registry, that has another address in /etc/hosts of ``running``."""
+    node, (old, new) = running.node.name, map(entry_lines.addresses_by_name, (model.hosts, running.setup.host_entries))
+    for name in sorted((old.keys() & new.keys()) - {*model.nodes, *model.verified, model.reference}):
+        if outdated := old[name] - new[name]:
+            yield (
+                f"/etc/hosts of new nodes gives {name} the address {min(outdated)}, but {node} has {min(new[name])}; "
+                f"to update the worker model: {_refresh_command(node)}"
+            )
 
 
 def _refresh_command(node: str) -> str:

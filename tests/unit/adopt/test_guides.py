@@ -195,6 +195,16 @@ def test_the_printed_step_removes_its_obstacle(start: Any, tmp_path: Path) -> No
     plan_add_node(tmp_path)
 
 
+def test_the_plan_warns_about_a_name_that_has_moved_in_etc_hosts(start: Any, tmp_path: Path) -> None:
+    start(replace(KUBEASZ, hosts=f"{M1} registry"))
+    adopt()
+    start(replace(KUBEASZ, hosts=f"{LB}\tRegistry"))
+    warning = naming("/etc/hosts", "registry", M1, LB, "scaler adopt --refresh --reference n1")
+    assert warning in plan_add_node(tmp_path)["plan"]["warnings"]
+    scaler("adopt", "--refresh", "--reference=n1", "--name=prod")
+    assert naming("/etc/hosts") not in plan_add_node(tmp_path)["plan"]["warnings"]
+
+
 @pytest.mark.parametrize("name", ["kubeasz 2.2", "kubeasz 3.1"])
 def test_only_hosts_with_a_load_balancer_get_new_backends(start: Any, tmp_path: Path, name: str) -> None:
     start(ROWS[name].guide)
