@@ -16,7 +16,7 @@ from scaler.lab.tools import wait_until
 from scaler.model import edited_files
 from tests.lab.conftest import create_hosts, keep_labs
 from tests.lab.masters import holds_vip
-from tests.lab.writing import SELDOM, writing
+from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -75,18 +75,17 @@ def assert_balancers(cluster: Cluster, *names: str, holder: str) -> None:
 
 
 def assert_no_loss(written: Written) -> None:
-    assert written.figures["written"] > 20
-    assert (written.figures["failures"], written.figures["lost"]) == ([], [])
+    assert written.clean, written.figures
 
 
 def test_the_holder_of_the_vip_is_replaced_without_a_lost_write(cluster: Cluster) -> None:
     assert not peers(cluster, "lb1")
     # As after the installation of Debian's package.
     cluster.hosts["n1"].exec(["systemctl", "enable", "--now", "haproxy"])
-    with writing(cluster.where, "add-lb", pace=SELDOM) as adding:
+    with writing(cluster.where, "add-lb", pace=FULL) as adding:
         run(cluster, "add-loadbalancer n1 n2")
     assert_balancers(cluster, "lb1", "n1", "n2", holder="lb1")
-    with writing(cluster.where, "remove-lb", pace=SELDOM) as removing:
+    with writing(cluster.where, "remove-lb", pace=FULL) as removing:
         run(cluster, "remove-loadbalancer lb1")
     assert_balancers(cluster, "n1", "n2", holder="n1")
     assert not cluster.processes("lb1")
@@ -96,7 +95,7 @@ def test_the_holder_of_the_vip_is_replaced_without_a_lost_write(cluster: Cluster
 
 
 def test_killed_runs_are_rolled_back_and_resumed(cluster: Cluster) -> None:
-    with writing(cluster.where, "killed-lb", pace=SELDOM) as written:
+    with writing(cluster.where, "killed-lb", pace=FULL) as written:
         run(cluster, "runs rollback " + kill_at(cluster, "add-loadbalancer lb1", "lb1: setting up"))
         assert not cluster.processes("lb1")
         run(cluster, "runs resume " + kill_at(cluster, "remove-loadbalancer n1", "balancers_reset"))
