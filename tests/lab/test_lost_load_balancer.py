@@ -14,6 +14,7 @@ from tests.lab.conftest import FRONTED
 from tests.lab.masters import Masters, equal, holds_vip, voters
 from tests.lab.test_master_faults import must_have_written, settled
 from tests.lab.writing import SELDOM, writing
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
@@ -48,7 +49,7 @@ def test_the_control_plane_is_repaired_without_a_lost_load_balancer(fronted: Clu
     assert (voters(cluster), equal(envelope)) == ({"m1", "m2", "m4"}, True)
 
     wait_until(lambda: holds_vip(cluster, "lb1"), "the VIP returns to lb1", timeout=60)
-    assert any("lacks m4" in each for each in problems_of_lb1(cluster))
+    assert naming("m4", "not in", "lb1") in problems_of_lb1(cluster)
     with writing(cluster.where, "with-lb1", pace=SELDOM) as written_later:
         done = cluster.scaler(*shlex.split(re.findall(r"scaler (add-master [^;]+)", advice)[0]), "--yes")
     assert done.status == 0, done.err
