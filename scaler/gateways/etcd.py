@@ -46,6 +46,9 @@ if TYPE_CHECKING:
 PKI = "/etc/etcd/pki"
 LOCAL = "https://127.0.0.1:2379"
 _SECONDS = 6
+# These subcommands take longer, the larger the database is.
+_SLOW, _SLOW_SECONDS = ("compact", "defrag"), 600
+_COMPACTED = "required revision has been compacted"
 # The log of etcdctl if nothing listens on the member's port has one of these, depending on subcommand and version.
 _SILENT = ("connection refused", "all SubConns are in TransientFailure")
 _NO_PROGRAM = 127
@@ -116,6 +119,15 @@ class Etcd(Protocol):
     def move_leader(self, leader: Member, to: Member) -> None:
         """Move the leadership to another voting member; the current leader gets the request."""
 
+    def compact(self, revision: int) -> None:
+        """Delete the history before ``revision``, unless that is done already."""
+
+    def defragment(self, member: Member) -> None:
+        """Rewrite a member's database without its unused pages; the member answers no request meanwhile."""
+
+    def disarm(self) -> None:
+        """Disarm all alarms of all members."""
+
     def delete(self, key: str) -> None:
         """Delete one key."""
 
@@ -156,7 +168,6 @@ class Etcdctl:
         self._answered = False
         self._ssh = ssh
         self._seconds = seconds
-        self._timeouts = (f"--command-timeout={scaled_int(seconds)}s", f"--dial-timeout={scaled_int(3)}s")
         self._hosts = tuple(hosts)
         self._bin = self._client.bin_dir or bin_dir
         self._version = version
@@ -231,6 +242,22 @@ class Etcdctl:
     def move_leader(self, leader: Member, to: Member) -> None:
         """Move the leadership to another voting member; only the current leader accepts this request."""
         self._call(["move-leader", to.hex], leader.client_urls[:1])
+
+    def compact(self, revision: int) -> None:
+        """Delete the history before ``revision``, unless that is done already."""
+        try:
+            self._call(["compact", str(revision), "--physical"])
+        except EtcdError as e:
+            if _COMPACTED not in e.message:
+                raise
+
+    def defragment(self, member: Member) -> None:
+        """Rewrite a member's database without its unused pages; the member answers no request meanwhile."""
+        self._change(["defrag"], member.client_urls[:1])
+
+    def disarm(self) -> None:
+        """Disarm all alarms of all members."""
+        self._call(["alarm", "disarm"])
 
     def delete(self, key: str) -> None:
         """Delete one key."""
@@ -374,16 +401,18 @@ class Etcdctl:
     ) -> str:
         own = self._client
         tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
-        timeouts = [] if argv[0] == "snapshot" else self._timeouts
+        seconds = _SLOW_SECONDS if argv[0] in _SLOW else self._seconds
+        limits = [f"--command-timeout={scaled_int(seconds)}s", f"--dial-timeout={scaled_int(3)}s"]
+        timeouts = [] if argv[0] == "snapshot" else limits
         urls = ",".join(own.url(host) if url == LOCAL else url for url in endpoints)
         command = [*self._program(host, "etcdctl"), *tls, f"--endpoints={urls}", *timeouts, *argv, "-w", "json"]
-        result = self._ssh.run(host, command, timeout=timeout)
+        result = self._ssh.run(host, command, timeout=max(timeout, seconds + 10))
         if result.status != 0 and not (partial and result.out.strip().startswith("[")):
             if endpoints == [LOCAL] and any(sign in result.err for sign in _SILENT):
                 raise SilentError(f"{host.name}: etcd does not answer there: {_reason(result.err)}")
             reason = _reason(result.err)
             if timeouts and "deadline exceeded" in reason:
-                reason += f"; the timeout is {limit_text(self._seconds)}"
+                reason += f"; the timeout is {limit_text(seconds)}"
             hint = _AUTH_HINT if any(refusal in reason for refusal in _UNAUTHORIZED) else ""
             raise EtcdError(f"etcdctl {shlex.join(argv[:2])} on {host.name}: {reason}", hint=hint)
         return result.out

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from pydantic import Base64Bytes, Field
 
+from scaler.model.base import Value
 from scaler.model.state import ApiObject
+
+NOSPACE = "NOSPACE"
 
 
 class Member(ApiObject):
@@ -49,6 +52,7 @@ class MemberStatus(ApiObject):
     header: Header = Header()
     version: str = ""
     db_size: int = Field(default=0, alias="dbSize")
+    db_size_in_use: int = Field(default=0, alias="dbSizeInUse")
     leader: int = 0
     raft_index: int = Field(default=0, alias="raftIndex")
     applied: int = Field(default=0, alias="raftAppliedIndex")
@@ -101,7 +105,7 @@ class Alarm(ApiObject):
     @property
     def called(self) -> str:
         """The alarm's name."""
-        return {1: "NOSPACE", 2: "CORRUPT"}.get(self.alarm, str(self.alarm))
+        return {1: NOSPACE, 2: "CORRUPT"}.get(self.alarm, str(self.alarm))
 
 
 class Alarms(ApiObject):
@@ -145,9 +149,44 @@ class EtcdState(ApiObject):
         named = {self.status[m.id].leader for m in self.voting_members if m.id in self.status}
         return next((m for m in self.members if named == {m.id}), None)
 
+    @property
+    def is_full(self) -> bool:
+        """Whether a member has raised the alarm NOSPACE, so that etcd takes no writes."""
+        return any(alarm.called == NOSPACE for alarm in self.alarms)
+
     def at(self, peer_url: str) -> Member | None:
         """Return the member with exactly this peer URL."""
         return next((m for m in self.members if peer_url in m.peer_urls), None)
+
+
+class Database(Value):
+    """The database of one member; ``skipped`` is why it is not defragmented. The sizes are 0 if they are unknown."""
+
+    member: str
+    leader: bool = False
+    version: str = ""
+    size_bytes: int = 0
+    unused_bytes: int = 0
+    quota_bytes: int = 0
+    skipped: str = ""
+
+    @property
+    def used_bytes(self) -> int:
+        """The size that the database has after it is defragmented."""
+        return self.size_bytes - self.unused_bytes
+
+    @property
+    def unused(self) -> float:
+        """The part of the database that is unused, from 0 to 1."""
+        return self.unused_bytes / self.size_bytes if self.size_bytes else 0.0
+
+    @property
+    def description(self) -> str:
+        """The member's line in a plan."""
+        quota = f" of {self.quota_bytes >> 20} MiB" if self.quota_bytes > 0 else ""
+        sizes = f"{self.size_bytes >> 20} MiB{quota}, {self.unused:.0%} unused" if self.size_bytes else ""
+        parts = filter(None, (sizes, self.skipped and f"skipped: {self.skipped}"))
+        return f"{self.member}{' (leader)' * self.leader}: {'; '.join(parts)}"
 
 
 class KeyValue(ApiObject):

@@ -8,6 +8,7 @@ from enum import StrEnum
 from pydantic import Field
 
 from scaler.model.base import AliasedValue, Value
+from scaler.model.etcd import NOSPACE
 from scaler.model.holder import Holder
 from scaler.model.power import PowerReading
 
@@ -92,8 +93,7 @@ class MemberSnapshot(Value):
     term: int = 0
     lag: int = 0
     alarms: tuple[str, ...] = ()
-    # For advice: the member's revision, and the command that connects to the member on its host.
-    revision: int = Field(default=0, exclude=True)
+    # For advice: the command that connects to the member on its host.
     etcdctl: str = Field(default="etcdctl", exclude=True)
 
     @property
@@ -112,6 +112,11 @@ class EtcdSnapshot(Value):
     def voting_members(self) -> tuple[MemberSnapshot, ...]:
         """The voting members, which count for quorum."""
         return tuple(m for m in self.members if not m.learner)
+
+    @property
+    def is_full(self) -> bool:
+        """Whether a member has raised the alarm NOSPACE, so that etcd takes no writes."""
+        return any(NOSPACE in m.alarms for m in self.members)
 
 
 class BackendSnapshot(AliasedValue):

@@ -22,6 +22,7 @@ LENGTH = 16
 IGNORED: dict[type[BaseModel], set[str]] = {
     # Explanations, and values that change with the pods or the time.
     AnyPlan: {"pods", "warnings", "untouched"},
+    Plan: {"databases"},
     Sizing: {"chosen", "passed_over"},
     node_marks.Marks: {"annotations"},
     FromModel: {"expires", "compared", "images"},

@@ -10,6 +10,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 FIRST_WITH_LEARNERS = (3, 4, 0)
+# Before these releases, a crash, an error or an incoming snapshot during a defragmentation can damage the member.
+_DEFRAGMENT_SAFELY = ((3, 4, 38), (3, 5, 23), (3, 6, 5))
 
 
 def parse(version: str) -> tuple[int, int, int]:
@@ -26,6 +28,13 @@ def refusal(version: str) -> str:
             "so adding a second member blocks all writes until that member runs"
         )
     return ""
+
+
+def needed_to_defragment(version: str) -> str:
+    """Return the release that ``version`` needs an upgrade to before it defragments safely; empty if none."""
+    found = parts(version)
+    first = next((each for each in _DEFRAGMENT_SAFELY if each[:2] >= found[:2]), found)
+    return ".".join(map(str, first)) if found < first else ""
 
 
 def known_issues(version: str) -> tuple[str, ...]:

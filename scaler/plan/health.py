@@ -9,6 +9,7 @@ from pydantic import Field
 
 from scaler.model import versions
 from scaler.model.base import Value
+from scaler.model.etcd import NOSPACE
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import MemberState
 from scaler.model.tls_errors import split_remedy
@@ -109,30 +110,23 @@ def _etcd(status: Status) -> Iterator[Problem]:
         yield from _member(member, etcd)
 
 
-def _free_space(etcd: EtcdSnapshot, *more: str) -> str:
-    """Return the commands that compact and defragment the databases of all members, one command per line."""
-    member = max(etcd.members, key=lambda each: (not each.learner, each.revision))
-    verbs = (f"compact {member.revision} --physical", "defrag --cluster", *more)
-    commands = "".join(f"\n    {member.etcdctl} --command-timeout=5m {verb}" for verb in verbs)
-    return f"free space, and raise quota-backend-bytes if that is not enough; as root on {member.name}:{commands}"
-
-
 def _member(member: MemberSnapshot, etcd: EtcdSnapshot) -> Iterator[Problem]:
-    if member.healthy is False:
+    # While etcd is full, every member reports itself as unhealthy.
+    if member.healthy is False and not (etcd.is_full and member.state is MemberState.HAS_LEADER):
         yield Problem(
             message=f"etcd: {member.name} is not healthy: {member.why}",
             next=f"systemctl status etcd and journalctl -u etcd on {member.name}",
         )
     for alarm in member.alarms:
+        raised = f"{member.name} has raised the alarm {alarm}"
+        if alarm == NOSPACE:
+            yield Problem(message=f"etcd is full and takes no writes: {raised}", next="scaler defrag")
+        else:
+            advice = f"replace the member's data; then, as root on {member.name}:\n    {member.etcdctl} alarm disarm"
+            yield Problem(message=f"etcd: {raised}", next=advice)
+    if member.full > FULL and not etcd.is_full:
         yield Problem(
-            message=f"etcd: {member.name} has raised the alarm {alarm}",
-            next=f"etcd is full and takes no writes: {_free_space(etcd, 'alarm disarm')}"
-            if alarm == "NOSPACE"
-            else f"replace the member's data; then, as root on {member.name}:\n    {member.etcdctl} alarm disarm",
-        )
-    if member.full > FULL:
-        yield Problem(
-            message=f"etcd: the database of {member.name} takes {member.full:.0%} of its quota", next=_free_space(etcd)
+            message=f"etcd: the database of {member.name} takes {member.full:.0%} of its quota", next="scaler defrag"
         )
     if member.lag > LAG:
         yield Problem(

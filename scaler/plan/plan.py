@@ -9,6 +9,7 @@ from pydantic import Field
 
 from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
+from scaler.model.etcd import Database
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
@@ -272,6 +273,8 @@ class Plan(AnyPlan):
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
+    # For defrag: the database of each etcd member, also of those that are skipped.
+    databases: tuple[Database, ...] = Field(default=(), exclude_if=lambda databases: not databases)
     # The hosts that later runs of the same command may change.
     candidates: Candidates = Field(default={}, exclude_if=lambda hosts: not hosts)
     # The hosts that need a change and do not get it, with the reason.

@@ -142,7 +142,6 @@ def _reported_state(snapshot: HostSnapshot, newest: int, *, learner: bool) -> di
         "version": status.version,
         "db_bytes": status.db_size,
         "quota_bytes": status.quota or quota or QUOTA_BYTES,
-        "revision": status.header.revision,
         "term": status.header.raft_term,
         "lag": max(0, newest - status.raft_index),
     }

@@ -50,6 +50,9 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         result = ", ".join(_result(plan, cluster, "->" if console.options.ascii_only else "→"))
         _print([f"Result: {result}"] if result else [], "bold")
         _print(_hosts(plan, verbose=verbose))
+    if isinstance(plan, Plan) and plan.databases:
+        _print(["no member is defragmented: nothing to do"] if plan.empty else [])
+        _section("Databases:", (each.description for each in plan.databases))
     warnings = by_named_host((f"warning: {warning}" for warning in plan.warnings), planned)
     _print(shown(warnings, verbose=verbose).splitlines(), "yellow")
     if plan.empty:
@@ -137,7 +140,7 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
         else:
             yield (
                 f"{_count(len(plan.hosts), 'host')} {plan.result or 'changed'}"
-                if plan.is_rolling
+                if plan.is_rolling or plan.databases
                 else "no host joins or leaves"
             )
 
@@ -341,6 +344,7 @@ def _control_plane_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Seque
         yield staying, f"restart the API server {why}" + (", one at a time" if staying[1:] else "")
     if plan.batches("pauses-api-servers"):
         yield staying, "pause the API server for less than a second, if etcd's leader moves"
+    yield plan.hosts_of("blocks-member"), "etcd answers no request while its database is rewritten"
     if settings.vip:
         moving = plan.hosts_of("moves-vip")
         holders = [host.name for host in cluster.loadbalancers if host.name in moving]

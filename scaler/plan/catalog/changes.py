@@ -277,6 +277,16 @@ HOST_CHANGES = {
         words={"etcd_snapshot": "Snapshot of etcd"},
         abandon_advice=("its services may still use their old certificates: scaler certs renew {host}",),
     ),
+    "defrag": ChangeEntry(
+        "in-place",
+        replan="app.defrag:replan",
+        rollback_by=None,
+        fields=(),
+        steps={"etcd_snapshot", "etcd_compacted", "member_defragmented", "alarm_disarmed", "lease_taken"},
+        job_actions={"defrag"},
+        result="defragmented",
+        words={"lease_taken": "take the Lease"},
+    ),
     "set-endpoint": ChangeEntry(
         "maintenance",
         replan="app.endpoint.move:replan",

@@ -33,6 +33,7 @@ Tag = Literal[
     "disables-backend",
     "restarts-api-servers",
     "pauses-api-servers",
+    "blocks-member",
     "moves-vip",
     "moves-endpoint",
     "adds-entries",
@@ -76,7 +77,7 @@ class StepEntry(NamedTuple):
 
 
 # The phases that change one host at a time.
-SERIAL_PHASES = {"Join etcd", "Leave etcd", "Certificates"}
+SERIAL_PHASES = {"Join etcd", "Leave etcd", "Certificates", "Defragment"}
 STEPS = {
     "pki_made": StepEntry("steps.cluster.pki:CREATE_PKI", "Create", "CAs and keys"),
     "etcd_installed": StepEntry("steps.cluster.first_hosts:INSTALL_ETCD", "Create", "etcd"),
@@ -212,7 +213,7 @@ STEPS = {
         "Recover ({hosts}), all at once: replace files, restart the masters that are not ready",
         {"replaces-expired"},
     ),
-    "lease_taken": StepEntry("steps.certs.control_plane:TAKE_LEASE", "Renew", "Wait for the API, and take the Lease"),
+    "lease_taken": StepEntry("steps.certs.control_plane:TAKE_LEASE", "Finish", "Wait for the API, and take the Lease"),
     "control_plane_certs_renewed": StepEntry(
         "steps.certs.control_plane:RENEW_CONTROL_PLANE",
         "Renew",
@@ -319,6 +320,11 @@ STEPS = {
         "steps.reboot.nodes:UNCORDON_AFTER_REBOOT", "Reboot", "uncordon", {"awaits-evicted-pods"}
     ),
     "hosts_fenced": StepEntry("steps.reboot.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
+    "etcd_compacted": StepEntry("steps.etcd.defrag:COMPACT_ETCD", "Prepare", "compact"),
+    "member_defragmented": StepEntry(
+        "steps.etcd.defrag:DEFRAGMENT_MEMBER", "Defragment", "rewrite the database, catch up", {"blocks-member"}
+    ),
+    "alarm_disarmed": StepEntry("steps.etcd.defrag:DISARM_ALARM", "Finish", "disarm the alarm NOSPACE"),
     "pool_sized": StepEntry("cloud.steps.resize_pool:RESIZE_POOL", "Scale", "resize the pool"),
     "pool_nodes_ready": StepEntry(
         "cloud.steps.wait_for_nodes:WAIT_FOR_NODES", "Scale", "wait until the nodes are Ready"

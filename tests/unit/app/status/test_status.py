@@ -253,19 +253,30 @@ def test_members_are_reported_without_quorum(plane: FakeControlPlane) -> None:
     assert "etcd: 0 of 3 voting members are known to be healthy; quorum is 2" in messages(seen)
 
 
-def test_reports_alarms_and_a_full_database(plane: FakeControlPlane) -> None:
-    plane.etcd.alarms = (Alarm.model_validate({"memberID": 2, "alarm": 1}),)
+def test_advises_defrag_for_a_database_near_its_quota(plane: FakeControlPlane) -> None:
     plane.etcd.db_size = int(0.9 * (2 << 30))
-    seen = collect(plane)
-    assert "etcd: m2 has raised the alarm NOSPACE" in messages(seen)
-    assert "etcd: the database of m1 takes 90% of its quota" in messages(seen)
+    found = {each.message: each.next for each in problems(collect(plane))}
+    assert found["etcd: the database of m1 takes 90% of its quota"] == "scaler defrag"
 
 
-def test_a_full_etcd_gets_complete_commands(plane: FakeControlPlane) -> None:
+def test_a_full_etcd_is_one_problem(plane: FakeControlPlane) -> None:
     plane.etcd.alarms = (Alarm.model_validate({"memberID": 2, "alarm": 1}),)
-    (advice,) = (each.next for each in problems(collect(plane)) if "alarm NOSPACE" in each.message)
-    verbs = ("compact", "defrag", "alarm disarm")
-    assert advice.splitlines()[1:] == [naming("etcdctl", "--cacert", "--cert", "--key", verb) for verb in verbs]
+    plane.etcd.db_size = 2 << 30
+    plane.sick |= {(name, "etcd") for name in ("m1", "m2", "m3")}
+    (found,) = (each for each in problems(collect(plane)) if "etcd" in each.message)
+    assert (found.message, found.next) == (naming("etcd is full", "m2", "NOSPACE"), "scaler defrag")
+
+
+def test_a_stopped_member_is_reported_while_etcd_is_full(plane: FakeControlPlane) -> None:
+    plane.etcd.alarms = (Alarm.model_validate({"memberID": 2, "alarm": 1}),)
+    plane.etcd.stop("10.0.0.3")
+    assert naming("m3", "etcd") in messages(collect(plane))
+
+
+def test_other_alarms_get_a_complete_command(plane: FakeControlPlane) -> None:
+    plane.etcd.alarms = (Alarm.model_validate({"memberID": 2, "alarm": 2}),)
+    (advice,) = (each.next for each in problems(collect(plane)) if "alarm CORRUPT" in each.message)
+    assert advice == naming("etcdctl", "--cacert", "--cert", "--key", "alarm disarm")
 
 
 def test_a_learner_is_a_difference(plane: FakeControlPlane) -> None:

@@ -1,0 +1,156 @@
+"""Free space in etcd: compact its history, defragment a member, and disarm the alarm NOSPACE."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import GuardError, PreflightError, StepError
+from scaler.gateways.ssh import host_script
+from scaler.gateways.timeouts import limit_text
+from scaler.model.base import Value
+from scaler.model.etcd import NOSPACE
+from scaler.plan import quorum
+from scaler.steps.base import FixedDescription, NoUndo
+from scaler.steps.etcd import health
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.etcd import EtcdState, Member
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+CATCH_UP_SECONDS = 120.0
+# The pause after a member, in which its clients connect again.
+PAUSE_SECONDS = 5.0
+# Beside the copy, etcd needs room for the next file of its write-ahead log.
+SPARE_BYTES = 64 << 20
+MORE_SPACE = "raise quota-backend-bytes on each member and restart it, or delete objects that are not needed"
+
+
+class _Disk(Value):
+    path: str
+    free: int
+
+
+def must_allow(state: EtcdState, members: Sequence[Member] = ()) -> None:
+    """Raise GuardError without quorum, for an alarm other than NOSPACE, or if blocking a member would cost quorum.
+
+    One or two voting members have no quorum without one of them anyway, and a full etcd has no writes to lose.
+    """
+    voters, hint = state.voting_members, "start the members that are down; see the state of each member: scaler status"
+    if lost := quorum.why_lost(health.quorum_members(state, ())):
+        raise GuardError(f"cannot defragment etcd: {lost}", hint=hint)
+    if other := sorted({alarm.called for alarm in state.alarms} - {NOSPACE}):
+        raise GuardError(f"cannot defragment etcd: it has the alarm {', '.join(other)}", hint="scaler status")
+    needed = quorum.quorum(len(voters))
+    for member in members if quorum.tolerance(len(voters)) and not state.is_full else ():
+        if len(state.healthy - {member.id}) < needed:
+            down = ", ".join(m.called for m in voters if m.id not in state.healthy)
+            raise GuardError(
+                f"etcd would lose quorum ({needed} of {len(voters)}) while {member.called} is defragmented; "
+                f"not healthy: {down}",
+                hint=hint,
+            )
+
+
+def must_have_room(ssh: Ssh, host: Host, used_bytes: int) -> None:
+    """Raise PreflightError if the disk of the member on ``host`` has no room for a copy of its data."""
+    disk = host_script.read(ssh, host, "etcd.disk", {}, _Disk, failed="the free space of etcd's disk cannot be read")
+    if disk.free < (needed := used_bytes + SPARE_BYTES):
+        raise PreflightError(
+            f"{host.name}: {disk.path} has {disk.free >> 20} MiB free, "
+            f"{needed >> 20} MiB are needed for a copy of etcd's database",
+            hint="free or add space, then run the same command again",
+        )
+
+
+class CompactEtcd(FixedDescription, NoUndo):
+    """Ensure that etcd keeps no history before its current revision."""
+
+    title = "Compact etcd"
+    description = ("Delete the history before the current revision. Clients that watch an older one list again.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Compact, and wait until the old revisions are deleted from the database."""
+        del hosts
+        state = context.etcd.inspect()
+        must_allow(state)
+        revision = max(status.header.revision for status in state.status.values())
+        context.note({"intent": "compact", "revision": revision})
+        context.etcd.compact(revision)
+        return {}
+
+
+class DefragmentMember(FixedDescription, NoUndo):
+    """Ensure that a member's database has no unused pages, and that the member serves again."""
+
+    title = "Defragment the member"
+    description = (
+        "Check quorum and disk space again, then rewrite the database. The member answers no request meanwhile.",
+        f"Wait until it is healthy and has caught up, and {PAUSE_SECONDS:g} s more before the next member.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Defragment the member, and wait for it."""
+        (host,) = hosts
+        state = context.etcd.inspect()
+        member = state.at(health.peer_url(host))
+        if member is None or member.id not in state.healthy:
+            raise StepError(f"{host.name} is no healthy member of etcd any more", hint="scaler status")
+        must_allow(state, [member])
+        before = state.status[member.id]
+        must_have_room(context.ssh, host, before.db_size_in_use)
+        context.etcd.defragment(member)
+        after = before
+
+        def why_not_back() -> str:
+            nonlocal after
+            now = context.etcd.inspect()
+            if member.id not in now.healthy:
+                return now.why.get(member.id) or "it does not answer"
+            after = now.status[member.id]
+            lag = max(status.applied for status in now.status.values()) - after.applied
+            return f"it lags {lag} entries behind" if lag > health.MAX_LAG else ""
+
+        if why := health.converge(context.clock, why_not_back, timeout=CATCH_UP_SECONDS, every=1.0):
+            raise StepError(
+                f"{host.name} is not healthy {limit_text(CATCH_UP_SECONDS)} after it was defragmented: {why}",
+                hint=f"journalctl -u etcd on {host.name}",
+            )
+        context.measures.setdefault("freed_bytes", {})[host.name] = max(before.db_size - after.db_size, 0)
+        context.say(f"the database of {host.name} had {before.db_size >> 20} MiB, and has {after.db_size >> 20} MiB")
+        if not state.is_full and host != context.plan.hosts[-1]:
+            context.clock.sleep(PAUSE_SECONDS)
+        return {}
+
+
+class DisarmAlarm(FixedDescription, NoUndo):
+    """Ensure that etcd takes writes again."""
+
+    title = "Disarm the alarm NOSPACE"
+    description = ("Check that the database of each member is below its quota, then disarm the alarm.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Disarm the alarm, unless the next write would raise it again."""
+        del hosts
+        state = health.with_quotas(context.etcd, context.etcd.inspect())
+        # etcdctl disarms all kinds of alarms.
+        must_allow(state)
+        for member in (m for m in state.members if m.id in state.status):
+            size, quota = state.status[member.id].db_size, health.quota_of(state, member)
+            fill = f"the database of {member.called} has {size >> 20} MiB, and a quota of {quota >> 20} MiB"
+            if 0 < quota <= size:
+                raise StepError(
+                    f"etcd is still full and takes no writes: {fill}", hint=f"{MORE_SPACE}; then: scaler defrag"
+                )
+            if health.is_full(size, quota):
+                context.warn(f"etcd will soon be full again: {fill}; {MORE_SPACE}")
+        context.etcd.disarm()
+        return {}
+
+
+COMPACT_ETCD = CompactEtcd()
+DEFRAGMENT_MEMBER = DefragmentMember()
+DISARM_ALARM = DisarmAlarm()
