@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine.journal import state_dir
 from scaler.engine.runner import new_run_id
-from scaler.errors import InputError, StepError
+from scaler.errors import InputError
+from scaler.facts import snapshots
 from scaler.gateways.local.files import sha256
+from scaler.steps.etcd.snapshot import save
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,6 +31,8 @@ class SavedSnapshot(NamedTuple):
     size: int
     digest: str
     removed: tuple[Path, ...]
+    # The snapshots from before etcd was emptied or replaced, which are never deleted.
+    of_other_data: tuple[Path, ...]
 
 
 def take(session: Session, directory: Path | None, *, keep: int, progress: Callable[[str], None]) -> SavedSnapshot:
@@ -42,21 +46,12 @@ def take(session: Session, directory: Path | None, *, keep: int, progress: Calla
         place.mkdir(parents=True, exist_ok=True, mode=0o700)
     except OSError as e:
         raise InputError(f"{place} cannot be created: {e.strerror}") from e
-    progress("reading etcd's revision")
-    before = max((each.header.revision for each in session.etcd.status(session.etcd.members()).values()), default=0)
-    target = place / f"{_NAME}-{session.name}-{new_run_id(session.clock.now())}.db"
+    now = session.clock.now()
+    target = place / f"{_NAME}-{session.name}-{new_run_id(now)}.db"
     progress(f"saving a snapshot to {target}")
-    try:
-        saved = session.etcd.snapshot(target)
-    except BaseException:
-        target.unlink(missing_ok=True)
-        raise
-    if saved.revision < before:
-        target.unlink()
-        raise StepError(f"the snapshot has revision {saved.revision}, etcd was at {before} before it")
-    # The names end with the time, so the oldest come first. Other clusters may share the directory.
+    saved = save(session.etcd, session.name, target, now)
+    # Other clusters may share the directory.
     ours = re.compile(rf"{_NAME}-{re.escape(session.name)}-\d{{8}}-\d{{6}}-[0-9a-f]{{4}}\.db")
-    old = sorted(path for path in place.iterdir() if ours.fullmatch(path.name))[:-keep]
-    for path in old:
-        path.unlink()
-    return SavedSnapshot(target, saved.revision, saved.total_key, target.stat().st_size, sha256(target), tuple(old))
+    old, others = snapshots.rotate((path for path in place.iterdir() if ours.fullmatch(path.name)), target, keep)
+    size = target.stat().st_size
+    return SavedSnapshot(target, saved.revision, saved.total_key, size, sha256(target), tuple(old), tuple(others))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -345,6 +346,11 @@ def snapshot(
         with opened(known) as session:
             session.require_known_hosts()
             saved = use_case.take(session, directory, keep=keep, progress=report.say)
+        if others := saved.of_other_data:
+            report.warn(
+                f"etcd has been emptied or replaced since {others[-1]}; {len(others)} snapshots of its former data are "
+                f"kept; to go back: scaler restore --snapshot {shlex.quote(str(others[-1]))}"
+            )
         data = {
             "snapshot": str(saved.path),
             "revision": saved.revision,

@@ -359,6 +359,8 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
         del chain[-len(_with_same_goal(chain[-1].plan, host, chain)) :]
     elif plan.keeps_in_place(host) and plan.kind.effect != "maintenance":
         return
+    elif host in plan.dead and host in run.finished:
+        chain.clear()
     elif not planned or host in run.finished:
         _end_chain(chain, plan.kind)
     elif run.running or host in run.incomplete:

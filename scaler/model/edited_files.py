@@ -87,6 +87,15 @@ def priority(text: str) -> int:
     return int(found[2]) if found else 0
 
 
+def with_priority_for(text: str, vip: str, value: int) -> str | None:
+    """Return Keepalived's configuration with this priority in the instance that has ``vip``; None if it has none."""
+    for instance in re.finditer(r"(?ms)^[ \t]*vrrp_instance\s.*?(?=^[ \t]*vrrp_instance\s|\Z)", text):
+        found = _PRIORITY.search(text, *instance.span())
+        if found and re.search(rf"(?m)^[^#!\n]*(?<![\w.:]){re.escape(vip)}(?![\w.:])", instance[0]):
+            return f"{text[: found.start(2)]}{value}{text[found.end(2) :]}"
+    return None
+
+
 def _hidden(line: str) -> str:
     keyword = _KEYWORD.match(line)
     shown = f"{keyword[0] if keyword else ''} (hidden)" if _SECRET.search(line) else line

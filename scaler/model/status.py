@@ -93,6 +93,9 @@ class MemberSnapshot(Value):
     term: int = 0
     lag: int = 0
     alarms: tuple[str, ...] = ()
+    cluster_id: str = ""
+    # It serves other data than the member with the highest revision.
+    outsider: bool = False
     # For advice: the command that connects to the member on its host.
     etcdctl: str = Field(default="etcdctl", exclude=True)
 
@@ -226,6 +229,14 @@ class EtcdListMismatch(AliasedValue):
     has_healthy_member: bool = Field(validation_alias="works", serialization_alias="works")
 
 
+class ReturnedHost(Value):
+    """A host that a restore has fenced, and the ``components`` of the old control plane that run there again."""
+
+    name: str
+    address: str
+    components: tuple[str, ...]
+
+
 class Status(AliasedValue):
     """The whole snapshot; ``hosts`` has the SSH error of each queried host, empty if it answered.
 
@@ -265,6 +276,7 @@ class Status(AliasedValue):
     api_clients: tuple[ApiClient, ...] = ()
     installer: InstallerMismatch | None = None
     cni_etcd_list: EtcdListMismatch | None = Field(default=None, exclude_if=lambda value: value is None)
+    returned: tuple[ReturnedHost, ...] = Field(default=(), exclude_if=lambda hosts: not hosts)
     missing_nodes: tuple[str, ...] = ()
     foreign_nodes: tuple[str, ...] = ()
     runs: tuple[RunSnapshot, ...] = ()

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from pydantic import BaseModel, SecretStr
 
-from scaler.model import certificates, clouds, inventory, node_marks, pools, power, redaction, worker_model
+from scaler.model import certificates, clouds, etcd_data, inventory, node_marks, pools, power, redaction, worker_model
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import AnyPlan, FromModel, Plan
 from scaler.plan.standby import Sizing
@@ -27,6 +27,7 @@ IGNORED: dict[type[BaseModel], set[str]] = {
     node_marks.Marks: {"annotations"},
     FromModel: {"expires", "compared", "images"},
     certificates.Renewal: {"left", "away"},
+    etcd_data.Restore: {"began"},
     EndpointChange: {"away", "local_files"},
     pools.Operation: {"started", "request", "troubles"},
     # The fingerprint identifies a certificate; its place can be a path of this machine.

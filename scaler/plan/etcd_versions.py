@@ -58,3 +58,8 @@ def check_kubernetes(version: str, kubernetes: str) -> Iterator[str]:
     least = newest_row(facts().etcd_min, kubernetes)
     if least and parts(version) and parts(version) < parts(least):
         yield f"etcd {version} is older than Kubernetes {kubernetes} is known to run with: {least} or newer"
+
+
+def bumps_revision(version: str) -> bool:
+    """Return whether ``snapshot restore`` of ``version`` has --bump-revision."""
+    return parts(version) >= (3, 5, 10) or (3, 4, 27) <= parts(version) < (3, 5, 0)

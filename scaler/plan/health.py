@@ -56,6 +56,7 @@ def problems(status: Status) -> tuple[Problem, ...]:
     found = [
         *_certificates(status),
         *(_unread_host(each) for each in status.unknown if each.host),
+        *_returned(status),
         *_etcd(status),
         *_masters(status, down),
         *_balancers(status, down),
@@ -88,6 +89,16 @@ def lost_quorum(etcd: EtcdSnapshot) -> bool:
     return MemberState.NO_LEADER in states or states.count(MemberState.STOPPED) > tolerance(len(states))
 
 
+def _returned(status: Status) -> Iterator[Problem]:
+    for host in status.returned:
+        yield Problem(
+            message=f"{host.name} ({host.address}) was fenced by a restore, and runs {' and '.join(host.components)} "
+            "again with the old data",
+            next=f"power {host.name} off, and reinstall it; if another machine has its address now, delete its line "
+            "from fenced.txt beside the inventory",
+        )
+
+
 def _etcd(status: Status) -> Iterator[Problem]:
     etcd = status.etcd
     healthy, unknown = (sum(m.healthy is value for m in etcd.voting_members) for value in (True, None))
@@ -95,7 +106,8 @@ def _etcd(status: Status) -> Iterator[Problem]:
     if lost_quorum(etcd):
         yield Problem(
             message=f"etcd: {healthy} of {count} voting members are known to be healthy; quorum is {needed}",
-            next="start the members that are down before anything else: without quorum nothing can be written",
+            next="start the members that are down before anything else: without quorum nothing can be written; "
+            "if they are lost, name them with --dead: scaler restore --plan",
         )
     elif unknown and not any(m.state is MemberState.HAS_LEADER for m in etcd.voting_members):
         yield Problem(
@@ -111,6 +123,13 @@ def _etcd(status: Status) -> Iterator[Problem]:
 
 
 def _member(member: MemberSnapshot, etcd: EtcdSnapshot) -> Iterator[Problem]:
+    if member.outsider:
+        yield Problem(
+            message=f"etcd: {member.name} serves the data of another cluster: {member.why}",
+            next=f"run on {member.name} at once: systemctl disable --now kube-apiserver etcd; if the other members "
+            "have quorum, remove it and add it again; otherwise: scaler restore --plan",
+        )
+        return
     # While etcd is full, every member reports itself as unhealthy.
     if member.healthy is False and not (etcd.is_full and member.state is MemberState.HAS_LEADER):
         yield Problem(

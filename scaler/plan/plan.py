@@ -10,6 +10,7 @@ from pydantic import Field
 from scaler.model.base import AliasedValue, Value
 from scaler.model.certificates import Renewal
 from scaler.model.etcd import Database
+from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
@@ -166,7 +167,7 @@ class AnyPlan(AliasedValue):
     untouched: str = ""
     on_failure: Literal["isolate", "undo", "undo-all", "stop"] = "isolate"
     removes_from: str = Field(default="", validation_alias="leaves", serialization_alias="leaves")
-    # The hosts that are added by a plan that also removes hosts.
+    # The hosts that are added or restored by a plan that also removes hosts.
     joins: tuple[str, ...] = ()
     # The hosts that were verified to be permanently lost; no step contacts them.
     dead: tuple[str, ...] = ()
@@ -272,6 +273,7 @@ class Plan(AnyPlan):
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
+    restore: Restore | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
     # For defrag: the database of each etcd member, also of those that are skipped.
     databases: tuple[Database, ...] = Field(default=(), exclude_if=lambda databases: not databases)
@@ -321,6 +323,8 @@ class Plan(AnyPlan):
 
     def declared_steps(self, name: str) -> Collection[str]:
         """Return the steps that the catalog allows on the host called ``name``; none if its group is the wrong one."""
+        if not self.kind.group:
+            return self.kind.steps
         if self.removes_from and name not in self.joins:
             return self.kind.leave_steps if self.removes_from == self.kind.group else ()
         if self.adds_to:

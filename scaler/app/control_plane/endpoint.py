@@ -38,14 +38,11 @@ def prepare(
     """
     cluster = session.cluster
     settings = cluster.settings
-    now: dict[Setting, str] = {
-        "admin_kubeconfig": endpoint.server_of(settings.admin_kubeconfig),
-        "api_endpoint": settings.api_endpoint,
-    }
+    now = _servers(cluster)
     masters = {setting: name for setting, server in now.items() if (name := _master_at(cluster, server, leaving))}
     earlier = tuple(move for move in _of_incomplete_runs(cluster, leaving) if move.new == now[move.setting])
     earlier = tuple({move.setting: move for move in earlier if move.setting not in masters}.values())
-    if "api_endpoint" in masters and (not settings.balancer_on_each_node or settings.api_port != API_SERVER_PORT):
+    if "api_endpoint" in masters and _nodes_use_endpoint(cluster):
         # Nodes use this endpoint. If its master is lost, they have no API whatever scaler does.
         if not dead:
             raise _not_movable(cluster, masters["api_endpoint"], leaving)
@@ -75,6 +72,33 @@ def prepare(
         session.server = new if "admin_kubeconfig" in masters else ""
         session.begin_planning()
     return (*earlier, *moves)
+
+
+def moves_from_lost(cluster: Cluster, lost: Sequence[Host], new: str) -> tuple[EndpointMove, ...]:
+    """Return the changes to HOST:PORT of scaler's own settings that name a ``lost`` master; no server is probed."""
+    moves = tuple(
+        EndpointMove(setting=setting, master=master, old=old, new=new)
+        for setting, old in _servers(cluster).items()
+        if (master := _master_at(cluster, old, lost))
+        and not (setting == "api_endpoint" and _nodes_use_endpoint(cluster))
+    )
+    for move in moves:
+        _must_be_writable(cluster, move)
+    return moves
+
+
+def lost_owner(cluster: Cluster, lost: Sequence[Host]) -> str:
+    """Return the ``lost`` master whose own address is the endpoint of the nodes; empty if there is none."""
+    return _master_at(cluster, cluster.settings.api_endpoint, lost) if _nodes_use_endpoint(cluster) else ""
+
+
+def _servers(cluster: Cluster) -> dict[Setting, str]:
+    settings = cluster.settings
+    return {"admin_kubeconfig": endpoint.server_of(settings.admin_kubeconfig), "api_endpoint": settings.api_endpoint}
+
+
+def _nodes_use_endpoint(cluster: Cluster) -> bool:
+    return not cluster.settings.balancer_on_each_node or cluster.settings.api_port != API_SERVER_PORT
 
 
 def for_clients(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[EndpointMove]) -> Cluster:

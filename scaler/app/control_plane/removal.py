@@ -6,7 +6,6 @@ import copy
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from scaler import assets
 from scaler.app import addresses, networks
 from scaler.app.control_plane import addition, api_clients, balancer_checks, endpoint
 from scaler.app.control_plane.down_hosts import with_down_host_hints
@@ -48,11 +47,8 @@ if TYPE_CHECKING:
 # The API may not answer for a moment after a load balancer lost a master, or while a VIP moves.
 API_SECONDS = 30.0
 RESTORE = (
-    "without quorum no member can be removed and nothing can be written. Bring one of the failed members back if you "
-    "can. Otherwise, on the member whose data is newest (etcdctl endpoint status --write-out=table, RAFT "
-    "APPLIED INDEX): stop all API servers; take a copy of its data directory; start it once with --force-new-cluster, "
-    "or restore the newest snapshot that scaler kept with etcdutl snapshot restore --bump-revision 1000000000 "
-    f"--mark-compacted; see {assets.page('how-to/restore-etcd.md')}"
+    "without quorum no member can be removed and nothing can be written. Start the failed members if you can; "
+    "otherwise restore the control plane, and name the lost hosts with --dead: scaler restore --plan"
 )
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError, ScalerError
+from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.git import WorkTree
 from scaler.gateways.local.process import ProcessError
@@ -43,7 +44,7 @@ class Committer:
     def __init__(self, cluster: Cluster, plan: Plan) -> None:
         self._cluster, self._plan = cluster, plan
         self._tree = WorkTree(cluster.hosts_file.resolve())
-        files = [cluster.hosts_file, *filter(None, [cluster.settings.installer_inventory])]
+        files = [cluster.hosts_file, fenced.path_of(cluster), *filter(None, [cluster.settings.installer_inventory])]
         if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):
             with suppress(InputError):
                 files += endpoint.files_with_variable(cluster)

@@ -20,6 +20,7 @@ from scaler.app.status.hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory
+from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import kubeconfig, lease
 from scaler.gateways.parallel import catch_error, run_each, timeout_error
 from scaler.gateways.timeouts import Exact, scaled
@@ -68,6 +69,7 @@ def collect(session: Session) -> Status:
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, cluster.settings.api_server_port)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
+    work["returned"] = partial(status_hosts.returned_hosts, session, fenced.read(cluster))
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
@@ -80,7 +82,9 @@ def collect(session: Session) -> Status:
     status = _combine(session, api, snapshots, results, queried, left)
     mismatch = installer.compare(cluster, status)
     power = pools.power_states(cluster, {node.name for node in status.nodes or () if node.ready})
-    return status.model_copy(update={"api_clients": tuple(clients), "installer": mismatch, "power": power})
+    returned = () if isinstance(results["returned"], ScalerError) else results["returned"]
+    more = {"api_clients": tuple(clients), "installer": mismatch, "power": power, "returned": returned}
+    return status.model_copy(update=more)
 
 
 def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:

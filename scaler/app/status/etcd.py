@@ -16,7 +16,7 @@ from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unkno
 from scaler.steps.etcd.health import QUOTA_BYTES, client_url, peer_url
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
@@ -38,8 +38,11 @@ def inspect(session: Session) -> EtcdSnapshot:
 
 def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[EtcdSnapshot, list[Unknown]]:
     """Return the state of etcd, and what is unknown; without a member list, the inventory's hosts are used instead."""
-    listed, unknown = _listed(cluster, snapshots)
     status = {h.name: own for h in cluster.etcd if isinstance(own := snapshots[h.name].member, MemberStatus)}
+    outsiders = _outsiders(status, snapshots)
+    status = {name: own for name, own in status.items() if name not in outsiders}
+    listed, unknown = _listed(cluster, snapshots, outsiders)
+    listed = [(member, host) for member, host in listed if not (host and host.name in outsiders)]
     newest = max((s.raft_index for s in status.values()), default=0)
     raised = {found for s in status.values() for error in s.errors for found in _ALARM.findall(error)}
     # A member that is cut off may still report itself, or no leader at all: only healthy members count.
@@ -76,14 +79,39 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
                 unknown.append(
                     Unknown(what=f"etcd member {base.name}", why=members[-1].why, next=_hint(snapshots[host.name]))
                 )
+    members += outsiders.values()
     return EtcdSnapshot(members=tuple(members), leader=next((m.name for m in members if m.leader), "")), unknown
 
 
+def _outsiders(status: Mapping[str, MemberStatus], snapshots: Mapping[str, HostSnapshot]) -> dict[str, MemberSnapshot]:
+    """Return the members of another cluster than the one with the highest revision.
+
+    A first member that was emptied founds a cluster with the old ID, so the member lists are compared too.
+    """
+    newest = max(status, key=lambda name: status[name].header.revision, default="")
+    found = {}
+    for name, own in status.items():
+        main, members = status[newest].header, snapshots[name].members
+        alone = not isinstance(members, ScalerError) and all(each.id != main.member_id for each in members)
+        if own.header.cluster_id != main.cluster_id or (alone and own.leader not in {0, status[newest].leader}):
+            found[name] = MemberSnapshot(
+                name=name,
+                id=f"{own.header.member_id:x}",
+                healthy=False,
+                why=f"cluster {own.header.cluster_id:x} at revision {own.header.revision}; "
+                f"{newest} has cluster {main.cluster_id:x} at revision {main.revision}",
+                version=own.version,
+                cluster_id=f"{own.header.cluster_id:x}",
+                outsider=True,
+            )
+    return found
+
+
 def _listed(
-    cluster: Cluster, snapshots: Mapping[str, HostSnapshot]
+    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], outsiders: Collection[str]
 ) -> tuple[list[tuple[Member, Host | None]], list[Unknown]]:
     """Return the members with their hosts; the list of a healthy member is preferred."""
-    order = sorted(cluster.etcd, key=lambda host: not snapshots[host.name].etcd_healthy)
+    order = sorted(cluster.etcd, key=lambda host: (host.name in outsiders, not snapshots[host.name].etcd_healthy))
     by_url = {url: host for host in cluster.etcd for url in (client_url(host), peer_url(host))}
     for host in order:
         members = snapshots[host.name].members
@@ -140,6 +168,7 @@ def _reported_state(snapshot: HostSnapshot, newest: int, *, learner: bool) -> di
         **_health(snapshot, learner=learner),
         "state": MemberState.HAS_LEADER if status.leader else MemberState.NO_LEADER,
         "version": status.version,
+        "cluster_id": f"{status.header.cluster_id:x}",
         "db_bytes": status.db_size,
         "quota_bytes": status.quota or quota or QUOTA_BYTES,
         "term": status.header.raft_term,

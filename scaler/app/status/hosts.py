@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError, UnreachableError
-from scaler.facts import running
+from scaler.facts import etcd_data, running
 from scaler.gateways.etcd import LOCAL, EtcdError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import catch_error, timeout_error
@@ -16,9 +17,10 @@ from scaler.gateways.ssh import LostError, https
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.model.etcd import Member, MemberStatus
 from scaler.model.inventory import EtcdClient
+from scaler.model.status import ReturnedHost
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
@@ -104,6 +106,17 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
         snapshot.members = _read_twice(
             etcd.members, lambda first: snapshot.etcd_healthy and isinstance(first, ScalerError)
         )
+
+
+def returned_hosts(session: Session, fenced: Mapping[str, str]) -> tuple[ReturnedHost, ...]:
+    """Return the ``fenced`` hosts that run a control plane, as the first member that answers sees them."""
+    cluster = session.cluster
+    addresses = [at for at in fenced if all(host.address != at for host in cluster.control_plane.values())]
+    for host in cluster.etcd if addresses else ():
+        with suppress(ScalerError):
+            found = etcd_data.running_at(session.ssh, host, addresses)
+            return tuple(ReturnedHost(name=fenced[at], address=at, components=found[at]) for at in found)
+    return ()
 
 
 def _read_twice(read: Callable[[], T], needs_retry: Callable[[T | ScalerError], bool]) -> T | ScalerError:

@@ -39,6 +39,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "repaired": [name for name in succeeded if name in plan.present],
         **(certs_view.renewal_data(plan.renewal, outcome) if plan.renewal else {}),
         **({plan.result: list(succeeded)} if plan.result else {}),
+        **({"added": [name for name in succeeded if name in plan.restore.rebuilt]} if plan.restore else {}),
     }
 
 
@@ -74,6 +75,8 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
     if (two_voters := outcome.measures.get("two_voters_seconds")) is not None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {two_voters:.1f} s")
+    for name, paths in outcome.measures.get("old_data", {}).items():
+        paragraph(out(), f"note: {name} keeps etcd's old data in {' and '.join(paths)}", "")
     if "sets" in outcome.measures:
         _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
     if left := outcome.measures.get("left_on_hosts"):

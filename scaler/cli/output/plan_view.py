@@ -6,7 +6,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler import steps
-from scaler.cli.output import certs_view, endpoint_view, replacement_view
+from scaler.cli.output import certs_view, endpoint_view, replacement_view, restore_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
@@ -47,7 +47,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         resumes = f", the rest of run {plan.resumes}" if plan.resumes else ""
         resumes += f", of run {plan.rolls_back}" if plan.rolls_back else ""
         console.print(f"Plan: {plan.change} on cluster {plan.cluster}{resumes}", style="bold")
-        result = ", ".join(_result(plan, cluster, "->" if console.options.ascii_only else "→"))
+        arrow = "->" if console.options.ascii_only else "→"
+        result = ", ".join(restore_view.result(plan, cluster, arrow) or _result(plan, cluster, arrow))
         _print([f"Result: {result}"] if result else [], "bold")
         _print(_hosts(plan, verbose=verbose))
     if isinstance(plan, Plan) and plan.databases:
@@ -173,7 +174,9 @@ def _hosts(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
     """Yield the hosts, each with the reason why it was chosen, and those that were passed over."""
     sizing: Sizing | None = getattr(plan, "sizing", None)
     reasons = sizing.chosen if sizing else {}
-    if plan.joins:
+    if isinstance(plan, Plan) and plan.restore:
+        reasons = restore_view.roles(plan, plan.restore)
+    elif plan.joins:
         reasons = {host.name: "leaves" if _leaves(plan, host.name) else "joins" for host in plan.hosts}
     named = plan.hosts if verbose else plan.hosts[:FEW]
     yield from (
@@ -213,6 +216,8 @@ def _notes(plan: AnyPlan) -> Iterator[str]:
     allowed = {**(plan.drain.model_dump() if plan.drain else {}), "allow_untested": plan.allow_untested}
     if options := [f"--{name.replace('_', '-')}" for name in _RISKY_OPTIONS if allowed.get(name)]:
         yield f"Options: {', '.join(options)}"
+    if isinstance(plan, Plan) and plan.restore:
+        yield from restore_view.notes(plan.restore)
     at_risk = [pod for pod in plan.pods if not pod.stays and _is_at_risk(pod)]
     if at_risk:
         yield "Pods that are lost, lose data, or may not start again:"
@@ -313,6 +318,7 @@ def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> li
     """Return each change of existing hosts, after the names of these hosts."""
     part = plan.model_copy(update={"steps": tuple(specs)})
     changes = (
+        *restore_view.changes(part, cluster),
         *_control_plane_changes(part, cluster),
         *_balancer_changes(part, cluster),
         *_node_changes(part, cluster),
@@ -406,6 +412,9 @@ def _reset(plan: Plan, name: str, cluster: Cluster) -> str:
 
 def _rollback(plan: AnyPlan) -> Iterator[str]:
     """Yield until when a failure is rolled back; a plan that adds and removes hosts has a line for each direction."""
+    if isinstance(plan, Plan) and plan.restore:
+        yield "Rollback: none; after a failure, run the same command again"
+        return
     for leaves, hosts in groupby(plan.hosts, lambda host: _leaves(plan, host.name)):
         names = {host.name: None for host in hosts}
         own = list(dict.fromkeys(spec.step for spec in plan.steps if not names.keys().isdisjoint(spec.hosts)))

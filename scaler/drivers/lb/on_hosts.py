@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, ByConfiguration, host_of
 from scaler.errors import ScalerError, StepError
+from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import haproxy, https, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model import edited_files
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 
-FIRST_PRIORITY = 150
+FIRST_PRIORITY, MAX_PRIORITY = 150, 254
 KEEPALIVED_CONFIGURATION = "/etc/keepalived/keepalived.conf"
 # What the roles write beside a load balancer's configuration.
 KEEPALIVED_FILES = (KEEPALIVED_CONFIGURATION, "/usr/local/libexec/scaler-check-api")
@@ -76,7 +77,9 @@ class OnHosts(ByConfiguration):
         others = [other.address for other in (*cluster.loadbalancers, *unlisted) if other.name != host.name]
         # Keepalived drops the VIP for seconds when it changes between unicast and multicast, which it uses without
         # peers. So a single load balancer keeps its former peers, or starts with the VIP as its peer.
-        peers = list(dict.fromkeys(others)) or (former if priority else [cluster.settings.api_host])
+        peers = list(dict.fromkeys([*others, *fenced.vrrp_peers(cluster)])) or (
+            former if priority else [cluster.settings.api_host]
+        )
         # Another priority could move the VIP.
         values: dict[str, Any] = {"keepalived_priority": priority or FIRST_PRIORITY - rank, "keepalived_peers": peers}
         if "keepalived_interface" not in host.variables:

@@ -85,6 +85,12 @@ class Component(Value):
         named = [each for file in self.files for each in file.fields if field and each.name == field]
         return self.flag(flag) or (named[-1] if named else None)
 
+    def etcd_setting(self, name: str) -> Setting | None:
+        """Return a setting of etcd, which ignores its flags and variables if it has a configuration file."""
+        given = [each for file in self.files for each in file.fields] if self.files else self.flags
+        named = [each for each in given if each.name == name]
+        return next((each for each in reversed(named) if each.source != "variable"), named[-1] if named else None)
+
 
 class HostProperties(Value):
     """Properties of the host that decide whether a component starts.

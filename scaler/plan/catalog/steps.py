@@ -27,6 +27,9 @@ Tag = Literal[
     "adds-balancer",
     "resets-balancer",
     "moves-kubeconfigs",
+    "halts-control-plane",
+    "fences-lost-hosts",
+    "swaps-data",
     # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
     "sets-backends",
     "sets-peers",
@@ -325,6 +328,30 @@ STEPS = {
         "steps.etcd.defrag:DEFRAGMENT_MEMBER", "Defragment", "rewrite the database, catch up", {"blocks-member"}
     ),
     "alarm_disarmed": StepEntry("steps.etcd.defrag:DISARM_ALARM", "Finish", "disarm the alarm NOSPACE"),
+    "control_plane_installed": StepEntry("steps.restore.services:INSTALL_CONTROL_PLANE", "Prepare", "install files"),
+    "data_proven": StepEntry("steps.restore.data:PROVE_DATA", "Prepare", "start etcd on a copy of the data"),
+    "data_staged": StepEntry("steps.restore.data:STAGE_DATA", "Prepare", "restore it into a new directory"),
+    "control_plane_halted": StepEntry(
+        "steps.restore.services:HALT_CONTROL_PLANE", "Replace", "stop the control plane", {"halts-control-plane"}
+    ),
+    "lost_hosts_fenced": StepEntry(
+        "steps.restore.fence:FENCE_LOST_HOSTS",
+        "Replace",
+        "fence the lost hosts",
+        {"fences-lost-hosts", "sets-backends"},
+    ),
+    "data_swapped": StepEntry("steps.restore.data:SWAP_DATA", "Replace", "swap the data", {"swaps-data"}),
+    "members_started": StepEntry("steps.restore.services:START_MEMBERS", "Start", "etcd"),
+    "masters_started": StepEntry("steps.restore.services:START_MASTERS", "Start", "API servers and controllers"),
+    "lease_taken_over": StepEntry("steps.restore.records:TAKE_OVER_LEASE", "Start", "take the Lease"),
+    "old_journals_deleted": StepEntry("steps.restore.records:DELETE_OLD_JOURNALS", "Start", "delete outdated journals"),
+    "vip_rebuilt": StepEntry("steps.restore.fence:REBUILD_VIP", "Start", "load balancer and VIP"),
+    "rebuilt_hosts_written": StepEntry(
+        "steps.restore.records:WRITE_REBUILT_HOSTS", "Finish", "write the inventory", {"adds-to-inventory"}
+    ),
+    "lost_nodes_deleted": StepEntry("steps.restore.records:DELETE_LOST_NODES", "Finish", "delete the lost Nodes"),
+    "restore_verified": StepEntry("steps.restore.finish:VERIFY_RESTORE", "Verify", "read a Secret, start a pod"),
+    "restore_finished": StepEntry("steps.restore.finish:FINISH_RESTORE", "Verify", "list what differs"),
     "pool_sized": StepEntry("cloud.steps.resize_pool:RESIZE_POOL", "Scale", "resize the pool"),
     "pool_nodes_ready": StepEntry(
         "cloud.steps.wait_for_nodes:WAIT_FOR_NODES", "Scale", "wait until the nodes are Ready"

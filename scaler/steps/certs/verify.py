@@ -4,32 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
-from scaler.gateways import kube as api
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import ForbiddenError, resources
-from scaler.gateways.parallel import catch_error
-from scaler.gateways.timeouts import limit_text
-from scaler.pki import approval
 from scaler.steps.base import NoUndo, without
-from scaler.steps.workers.smoke_tests import clean_up, describe_namespace
-from scaler.verify import checks
-from scaler.verify.checks import ClusterFeatures
-from scaler.verify.namespace import RefusedError, ScratchNamespace
-from scaler.verify.peers import PROBE_SECONDS, candidates, kubelet_fault
-from scaler.verify.verification import Verification, reasons
+from scaler.steps.workers.one_pod import start_pod
+from scaler.steps.workers.smoke_tests import describe_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Settings
-    from scaler.model.state import Node
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
-
-NODE_SECONDS = 90.0
-_TRIED = 3
-_NO_IMAGE = {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull"}
 
 
 class VerifyRenewal(NoUndo):
@@ -48,84 +32,9 @@ class VerifyRenewal(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait for a node whose kubelet answers, and run the pod there."""
         renewed = [host.name for host in without(context.plan.hosts, context.later)]
-        masters = {master.name for master in context.masters}
-        preferred = sorted(renewed, key=masters.__contains__)[:_TRIED]
-        nodes: list[Node] = []
-
-        def faults() -> list[str]:
-            _approve_requests(context, renewed)
-            nodes[:] = api.nodes(context.kube, preferred) if preferred else []
-            return _move_usable_first(context, nodes)
-
-        why = wait_while(context.clock, faults, timeout=NODE_SECONDS, every=1.0)
-        if not any(node.ready for node in nodes):
-            # These hosts are no nodes, or were not Ready before either.
-            context.warn("; ".join(why))
-            nodes[:] = [node for node in candidates(context.kube, (), ()) if node.ready][:_TRIED]
-            why = _move_usable_first(context, nodes) if nodes else why
-        if why:
-            why = [*why, f"waited {limit_text(NODE_SECONDS)}"]
-            raise StepError(f"no node can run a pod: {'; '.join(why)}", hint="find the cause: scaler status")
-        if not nodes:
-            context.warn("no pod was started to verify the renewal: no node is Ready")
-        failure = _run_pod(context, nodes[0].name) if nodes else ""
-        return {hosts[0].name: failure} if failure else {}
-
-
-def _move_usable_first(context: StepContext, nodes: list[Node]) -> list[str]:
-    """Put a node that can run a pod at the head of ``nodes``; if there is none, return the reason for each."""
-    faults = []
-    for node in nodes:
-        if not (why := _why_unusable(context, node)):
-            nodes.sort(key=lambda other: other is not node)
-            return []
-        faults.append(f"node {node.name} {why}")
-    return faults
-
-
-def _approve_requests(context: StepContext, names: Sequence[str]) -> None:
-    requests = [each for each in api.csrs(context.kube) if each.pending]
-    asking = {each.spec.username.removeprefix("system:node:") for each in requests}.intersection(names)
-    if asking:
-        waiting = approval.waiting(requests, api.nodes(context.kube, asking), context.cluster.hosts())
-        context.kube.approve(each.request for each in waiting.values() if not each.refusal)
-
-
-def _why_unusable(context: StepContext, node: Node) -> str:
-    if not node.ready:
-        return f"is not Ready: {node.why_not_ready}"
-    error = catch_error(lambda: context.kube.within(PROBE_SECONDS).probe_kubelet(node.name))
-    if error is None or isinstance(error, ForbiddenError):
-        return ""
-    return f"has a kubelet that does not answer: {kubelet_fault(error)}"
-
-
-def _run_pod(context: StepContext, node: str) -> str:
-    """Return why no pod gives its logs on ``node``; a policy or a missing image says nothing about certificates."""
-    where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
-    logs = checks.choose_checks(["logs-answer"])
-    verification = Verification(where, ClusterFeatures(), logs, image=context.verify_image, quick=True)
-    try:
-        verification.begin()
-        (result,) = verification.verify([node], [], lambda _: None)
-        if result.failed and _lacks_image(where):
-            context.warn(f"no pod was started to verify the renewal: {node} cannot pull {context.verify_image}")
-        elif result.failed:
-            return f"{reasons(result)} (if the network plugin has an expired copy of a certificate, restart its pods)"
-        elif result.checks[0].outcome == "not run":
-            context.warn(f"no pod was started to verify the renewal on {node}: {result.checks[0].reason}")
-    except RefusedError as e:
-        context.warn(f"no pod was started to verify the renewal: {e.message}")
-    finally:
-        clean_up(context)
-    return ""
-
-
-def _lacks_image(where: ScratchNamespace) -> bool:
-    pods = where.kube.get(resources.PODS, namespace=where.namespace)
-    own = (pod.get("status", {}) for pod in pods if pod["metadata"]["name"].startswith(where.prefix))
-    states = (each.get("state", {}) for status in own for each in status.get("containerStatuses", ()))
-    return any(state.get("waiting", {}).get("reason") in _NO_IMAGE for state in states)
+        advice = " (if the network plugin has an expired copy of a certificate, restart its pods)"
+        failure = start_pod(context, renewed, "the renewal")
+        return {hosts[0].name: failure + advice} if failure else {}
 
 
 VERIFY_RENEWAL = VerifyRenewal()

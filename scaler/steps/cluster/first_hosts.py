@@ -8,8 +8,9 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import etcd_binaries, master_binaries
 from scaler.install.workers import roles_of
-from scaler.steps.base import NoUndo
+from scaler.steps.base import NoUndo, failures_on
 from scaler.steps.control_plane.place_files import install_hosts
+from scaler.steps.etcd.bootstrap import end_bootstrap
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -21,6 +22,10 @@ if TYPE_CHECKING:
 
 PLAYBOOK = "master_install.yml"
 SECONDS = 60.0
+
+
+def _end_bootstrap(context: StepContext, hosts: Sequence[Host]) -> Failures:
+    return failures_on(hosts, lambda host: end_bootstrap(context.ssh, host))
 
 
 class InstallEtcd(NoUndo):
@@ -36,7 +41,7 @@ class InstallEtcd(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install and start etcd."""
-        return install_hosts(context, hosts, None, group="etcd", first=True)
+        return install_hosts(context, hosts, None, group="etcd", first=True) or _end_bootstrap(context, hosts)
 
 
 INSTALL_ETCD = InstallEtcd()
@@ -61,7 +66,8 @@ class InstallMaster(NoUndo):
         # With external etcd, the first member is already running on its own host.
         urls = [] if context.own_etcd else [client_url(member) for member in context.cluster.etcd]
         lists = {host.name: urls for host in hosts}
-        return install_hosts(context, hosts, None, etcd_servers=lists, group="masters", first=True)
+        failures = install_hosts(context, hosts, None, etcd_servers=lists, group="masters", first=True)
+        return failures or _end_bootstrap(context, hosts if context.own_etcd else ())
 
 
 INSTALL_MASTER = InstallMaster()

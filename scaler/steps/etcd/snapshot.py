@@ -5,14 +5,45 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
+from scaler.facts import snapshots
+from scaler.gateways.local.files import sha256
+from scaler.model.etcd import MemberStatus
 from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from datetime import datetime
+    from pathlib import Path
 
+    from scaler.gateways.etcd import Etcd
+    from scaler.model.etcd import SnapshotStatus
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
+
+
+def save(etcd: Etcd, cluster: str, target: Path, now: datetime) -> SnapshotStatus:
+    """Save a snapshot with its record; raises StepError, and keeps no file, if it is older than etcd was before."""
+    newest = max(etcd.status(etcd.members()).values(), key=lambda each: each.header.revision, default=MemberStatus())
+    try:
+        saved = etcd.snapshot(target)
+    except BaseException:
+        target.unlink(missing_ok=True)
+        raise
+    if saved.revision < newest.header.revision:
+        target.unlink()
+        raise StepError(f"the snapshot has revision {saved.revision}, etcd was at {newest.header.revision} before it")
+    record = snapshots.SnapshotRecord(
+        cluster=cluster,
+        cluster_id=f"{newest.header.cluster_id:x}",
+        uid=snapshots.uid_in(target),
+        revision=saved.revision,
+        etcd_version=newest.version,
+        taken=now,
+        sha256=sha256(target),
+    )
+    snapshots.write_record(target, record)
+    return saved
 
 
 class SnapshotSaved(NoUndo):
@@ -27,18 +58,12 @@ class SnapshotSaved(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Save, verify and copy a snapshot; keep only the newest ones."""
-        before = max(status.header.revision for status in context.etcd.status(context.etcd.members()).values())
         directory = context.snapshots
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
-        saved = context.etcd.snapshot(target)
-        if saved.revision < before:
-            target.unlink()
-            raise StepError(f"the snapshot has revision {saved.revision}, etcd was at {before} before it")
+        saved = save(context.etcd, context.cluster.name, target, context.clock.now())
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
-        # The names begin with the time of their run, so the oldest ones are first.
-        for old in sorted(directory.glob("etcd-*.db"))[: -context.cluster.settings.etcd_snapshots]:
-            old.unlink()
+        snapshots.rotate(directory.glob("etcd-*.db"), target, context.cluster.settings.etcd_snapshots)
         return {}
 
 

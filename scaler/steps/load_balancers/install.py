@@ -11,10 +11,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import lb
-from scaler.drivers.lb.on_hosts import FIRST_PRIORITY, read_keepalived
+from scaler.drivers.lb.on_hosts import FIRST_PRIORITY, MAX_PRIORITY, read_keepalived
 from scaler.errors import ScalerError, StepError
 from scaler.facts import balancer_host
 from scaler.gateways.clock import wait_while
+from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import on_each, vrrp
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import edited_files
@@ -34,7 +35,6 @@ if TYPE_CHECKING:
 
 RECEIPT = "/var/lib/scaler/loadbalancer.json"
 SECONDS = 20.0
-_MAX_PRIORITY = 254
 
 
 def install_balancers(context: StepContext, target: Cluster, masters: Sequence[Host]) -> None:
@@ -105,9 +105,10 @@ def _with_vrrp(context: StepContext, hosts: Sequence[Host]) -> list[Host]:
     ranked = sorted(hosts, key=lambda host: (not holds_vip(context, host), -now[host.name]))
     # A host that is down lacks the new peers. If it took the VIP after its return, they would take the VIP too.
     lead = len(group) if len(hosts) < len(group) else 0
-    top = min(_MAX_PRIORITY, max(FIRST_PRIORITY, *now.values()) + lead)
+    top = min(MAX_PRIORITY, max(FIRST_PRIORITY, *now.values()) + lead)
     top = int(str(ranked[0].variables.get("keepalived_priority", top)))
-    peers = {host.name: [each.address for each in without(group, [host.name])] or [vip] for host in hosts}
+    addresses = dict.fromkeys([*(each.address for each in group), *fenced.vrrp_peers(context.cluster)])
+    peers = {host.name: [each for each in addresses if each != host.address] or [vip] for host in hosts}
     return [
         _with_defaults(context, host, keepalived_priority=top - rank, keepalived_peers=peers[host.name])
         for rank, host in enumerate(ranked)

@@ -77,8 +77,7 @@ def _delete_nodes(context: StepContext, hosts: Sequence[Host], failures: Failure
     ours = [node.name for node in found if node.name not in failures]
     if not ours:
         if deleted := without(hosts, failures):
-            keep_out(context, deleted)
-            _delete_related(context, [host.name for host in deleted])
+            delete_related(context, deleted)
         return {}
     kept_marks.keep(context.kube, context.plan.marks, [host for host in hosts if host.name in ours])
     context.kube.delete(resources.NODES, ours)
@@ -87,7 +86,10 @@ def _delete_nodes(context: StepContext, hosts: Sequence[Host], failures: Failure
     return {name: finalizers.get(name) or others for name in names}
 
 
-def _delete_related(context: StepContext, names: Sequence[str]) -> None:
+def delete_related(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Deny the kubelets of deleted Nodes a return, and delete their certificate requests and the CNI's objects."""
+    keep_out(context, hosts)
+    names = [host.name for host in hosts]
     users = {f"system:node:{name}" for name in names}
     requests = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and csr.spec.username in users]
     context.kube.delete(resources.CSRS, requests)

@@ -12,6 +12,7 @@ from scaler.gateways.ssh import on_each
 from scaler.install import installer
 from scaler.install.workers import CACHE
 from scaler.steps.base import NoUndo, run_playbook
+from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
 from scaler.steps.workers import detach_host
 from scaler.steps.workers.network import pod_networks
@@ -77,6 +78,7 @@ class ResetHosts(NoUndo):
         detached = {name: found for name, found in inspected.items() if isinstance(found, detach_host.Detached)}
         if plan.to_standby:
             _fill_caches(context, [host for host in existing if host.name not in failures])
+        fence.delete_rules(context, [h for h in existing if h.name not in failures and plan.removes_from != "workers"])
         networks = pod_networks(context) if existing else []
         variables: dict[str, dict[str, Any]] = {
             h.name: {"scaler_claim": {"cluster": context.cluster.name, "node": h.name}, "scaler_pod_networks": networks}

@@ -1,0 +1,267 @@
+"""Plan a restore from the state of the hosts; a record beside each member's data shows what an earlier run has done."""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app import addresses
+from scaler.app.control_plane import endpoint
+from scaler.app.restore import source, standby, survey
+from scaler.app.restore.survey import UNCHANGED
+from scaler.drivers import cni
+from scaler.engine import history
+from scaler.engine.lease import UNLOCK
+from scaler.engine.shared.download import SharedJournals
+from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
+from scaler.facts.running import APISERVER
+from scaler.gateways.local.scaler_process import JOB_VARIABLE
+from scaler.gateways.ssh import host_files
+from scaler.model import versions
+from scaler.model.etcd_data import Restore
+from scaler.plan.plan import Plan
+from scaler.plan.quorum import tolerance
+from scaler.plan.recipes import restore as recipe
+from scaler.steps.restore.data import etcdutl_for
+from scaler.steps.restore.fence import ETCD_SERVERS
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+    from pathlib import Path
+
+    from scaler.app.restore.survey import Survey
+    from scaler.app.session import Session
+    from scaler.facts.snapshots import Snapshot
+    from scaler.install.masters import Group
+    from scaler.model.etcd_data import RestoreRecord
+    from scaler.model.inventory import Host
+
+# A host holds the data as sent, as proven and as restored; a new log takes two files of 64 MB.
+_COPIES, _LOG_BYTES = 3, 128 << 20
+
+
+class RestoreRequest(NamedTuple):
+    """The options of the command."""
+
+    snapshot: Path | None = None
+    dead: Sequence[str] = ()
+    standby: Sequence[str] = ()
+
+
+def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[str], None]) -> Plan:
+    """Read the hosts and the snapshot, and return the plan; nothing is changed."""
+    cluster = session.cluster
+    if os.environ.get(JOB_VARIABLE):
+        raise GuardError("a job cannot restore a control plane", hint="run the command by hand")
+    session.require_local_files()
+    addresses.must_be_known(cluster.control_plane.values())
+    snapshot = source.read_snapshot(cluster, request.snapshot) if request.snapshot else None
+    if (other := session.other) and other.ends_in(session.clock.now()) > 0:
+        raise LockedError(
+            f"cluster {cluster.name} is being changed: {other.describe(session.clock.now())}",
+            hint=f"wait until that run has ended; if its process no longer exists: {UNLOCK}",
+        )
+    progress("reading the masters and the data of etcd's members")
+    found = survey.take(session, request.dead)
+    masters, members = ([h for h in group if h.name in found.states] for group in (cluster.masters, cluster.etcd))
+    rebuilt, warnings = _rebuild(session, request, masters, members, progress)
+    found.states.update({host.name: survey.read_host(session, host, member=host in members) for host in rebuilt})
+    unfinished = [
+        run.plan.restore for run in history.unfinished(history.runs(cluster.name)) if isinstance(run.plan, Plan)
+    ]
+    earlier = [each for each in unfinished if each]
+    records = [each.files.record for each in found.states.values() if each.files and each.files.record]
+    begun = [each for each in records if each.phase in {"swapping", "swapped"} or _is_among(each, earlier)]
+    restore, done = _continued(begun, records, snapshot, members)
+    if restore is None:
+        chosen = source.choose(cluster, found, snapshot, may_start=not begun)
+        if chosen.way == "start" and found.has_quorum and not (rebuilt or earlier):
+            raise _has_quorum(found)
+        new = [host.name for host in rebuilt] or [x for each in earlier for x in each.rebuilt if x in found.states]
+        restore = _restore(session, found, chosen, snapshot, masters, members).model_copy(
+            update={"rebuilt": tuple(dict.fromkeys(new))}
+        )
+        warnings += chosen.warnings
+        if restore.way != "start":
+            _must_have_room(found, restore, snapshot)
+    else:
+        warnings.append(f"this continues the restore that began on {restore.began:%Y-%m-%d %H:%M:%S} UTC")
+        # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
+        session.shared = SharedJournals()
+    return _plan(session, found, restore, done, warnings)
+
+
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Plan the rest of an earlier run's ``plan``; a journal from the cluster names no snapshot."""
+    restore = plan.restore
+    request = (
+        RestoreRequest(restore.snapshot, plan.dead, restore.rebuilt) if restore else RestoreRequest(dead=plan.dead)
+    )
+    return prepare(session, request, progress=progress)
+
+
+def _rebuild(
+    session: Session, request: RestoreRequest, masters: list[Host], members: list[Host], progress: Callable[[str], None]
+) -> tuple[list[Host], list[str]]:
+    """Add a host from standby to ``masters`` and to ``members`` if they are empty; return these hosts and warnings."""
+    rebuilt: list[Host] = []
+    warnings: list[str] = []
+    groups: dict[Group, list[Host]] = {"masters": masters, "etcd": members}
+    for group, hosts in groups.items():
+        if not hosts and not (group == "etcd" and rebuilt and session.cluster.own_etcd):
+            host, more = standby.choose(session, group, request.standby, [each.name for each in rebuilt], progress)
+            rebuilt.append(host)
+            warnings += more
+        hosts.extend([] if hosts else rebuilt[-1:])
+    return rebuilt, warnings
+
+
+def _is_among(record: RestoreRecord, unfinished: Sequence[Restore]) -> bool:
+    """Return whether the record is finished, but the run that finished it was killed before its journal said so."""
+    return record.phase == "finished" and any(each.began == record.restore.began for each in unfinished)
+
+
+def _continued(
+    begun: Sequence[RestoreRecord], records: Sequence[RestoreRecord], snapshot: Snapshot | None, members: Sequence[Host]
+) -> tuple[Restore | None, str]:
+    """Return the restore that has begun to replace the data of exactly ``members``, and the phase that all reached."""
+    restore = max((each.restore for each in begun), key=lambda each: each.began, default=None)
+    if restore is None or (snapshot and snapshot.sha256 != restore.sha256):
+        return None, ""
+    phases = [each.phase for each in records if each.restore.began == restore.began]
+    if set(restore.members) != {host.name for host in members} or len(phases) != len(members):
+        return None, ""
+    return restore, "swapped" if {"swapped", "finished"}.issuperset(phases) else "staged"
+
+
+def _has_quorum(found: Survey) -> GuardError:
+    lost = "remove the lost hosts with remove-master --dead or remove-etcd --dead; " if found.lost else ""
+    return GuardError(
+        "etcd has quorum: there is nothing to restore",
+        hint=f"{lost}to go back to a snapshot, add --snapshot FILE; for other faults: scaler status",
+    )
+
+
+def _restore(
+    session: Session,
+    found: Survey,
+    chosen: source.Source,
+    snapshot: Snapshot | None,
+    masters: Sequence[Host],
+    members: Sequence[Host],
+) -> Restore:
+    names = [host.name for host in members]
+    lost, needs_tool = list(found.lost), list[str]()
+    if chosen.way == "start":
+        # The lost members stay members of this etcd cluster. Lost masters leave only if none is left.
+        names = [name for name in names if _can_start(found, name)]
+        lost = (
+            [] if masters[0] in session.cluster.masters else [host for host in lost if host not in session.cluster.etcd]
+        )
+    else:
+        needs_tool = [host.name for host in members if _needs_tool(session, found.states[host.name])]
+    return Restore(
+        way=chosen.way,
+        began=session.clock.now().astimezone(UTC).replace(microsecond=0),
+        source=chosen.member or names[0],
+        snapshot=snapshot.path if snapshot else None,
+        sha256=snapshot.sha256 if snapshot else "",
+        revision=chosen.data.revision if chosen.data else 0,
+        written=(chosen.data and chosen.data.written)
+        or (snapshot and snapshot.record and snapshot.record.taken)
+        or None,
+        members=tuple(names),
+        masters=tuple(host.name for host in masters),
+        fenced={host.address: host.name for host in lost},
+        needs_tool=tuple(needs_tool),
+    )
+
+
+def _can_start(found: Survey, name: str) -> bool:
+    """Return whether a member runs or has its data; an empty one could found another cluster."""
+    outsider = any(each.name == name for each in found.outsiders)
+    return not outsider and (found.states[name].has_leader or any(each.name == name for each in found.survivors))
+
+
+def _needs_tool(session: Session, state: survey.HostState) -> bool:
+    """Return whether a member lacks etcdutl, which alone restores from 3.6 on; refuse it if the store lacks it too."""
+    member = state.installed.member
+    if member is None or versions.parts(member.version) < (3, 6) or (state.files and state.files.tool):
+        return False
+    try:
+        session.store.path(etcdutl_for(session.cluster, state.host, member))
+    except ScalerError as e:
+        raise PreflightError(
+            f"{state.host.name} has no etcdutl, which restores etcd {member.version}, and neither has this machine: "
+            + e.message,
+            hint=f"copy etcdutl from etcd's release to the directory of {member.etcd} on each member; or {e.hint}",
+        ) from e
+    return True
+
+
+def _must_have_room(found: Survey, restore: Restore, snapshot: Snapshot | None) -> None:
+    files = {name: each for name in restore.members if (each := found.states[name].files)}
+    size = snapshot.path.stat().st_size if snapshot else files[restore.source].size_bytes
+    for name, each in files.items():
+        if each.free_bytes < (needed := _COPIES * size + _LOG_BYTES):
+            raise PreflightError(
+                f"{name}: {each.free_bytes >> 20} MiB are free beside etcd's data; its copies need {needed >> 20} MiB",
+                hint=f"free space there, but keep etcd's data; {UNCHANGED}",
+            )
+
+
+def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings: Sequence[str]) -> Plan:
+    cluster = session.cluster
+    serving = [found.states[name].host for name in dict.fromkeys((*restore.masters, *restore.members))]
+    lost = [host for host in found.lost if host.address in restore.fenced]
+    # A run that continues another finishes its removals, also without --dead.
+    lost += [survey.host_at(name, at) for at, name in restore.fenced.items() if all(h.address != at for h in lost)]
+    names, direct = [host.name for host in lost], cluster.settings.endpoint_for(serving[0], master=True)
+    moves = endpoint.moves_from_lost(cluster, lost, direct)
+    # The endpoint may be lost, or lead to the old data.
+    session.server = direct
+    network = cni.driver_for(cluster.settings.cni).brought_by_scaler(cluster.settings)
+    if restore.fenced and done != "swapped":
+        _must_set_etcd_servers(session, found, restore)
+    # Without a lost master, the lost hosts are those of an etcd on its own hosts.
+    group: Group = "masters" if cluster.own_etcd or any(host in cluster.masters for host in lost) else "etcd"
+    return Plan(
+        change=recipe.CHANGE,
+        cluster=cluster.name,
+        hosts=(*serving, *lost),
+        steps=(
+            *recipe.data_steps(restore, done),
+            *recipe.service_steps(cluster, restore, names, moves=bool(moves), network=network),
+        ),
+        warnings=(*warnings, *_risks(session, restore, lost)),
+        on_failure="stop",
+        adds_to=("masters" if set(restore.rebuilt) & set(restore.masters) else "etcd") if restore.rebuilt else "",
+        removes_from=group if lost else "",
+        joins=tuple(host.name for host in serving) if lost else (),
+        dead=tuple(dict.fromkeys([*names, *(host.name for host in found.lost)])),
+        without_api=True,
+        endpoint_moves=moves,
+        restore=restore,
+    )
+
+
+def _must_set_etcd_servers(session: Session, found: Survey, restore: Restore) -> None:
+    for state in (found.states[name] for name in restore.masters if name not in restore.rebuilt):
+        paths = state.installed.files[APISERVER]
+        if not host_files.setting_changes(session.ssh, state.host, paths, host_files.Setting(ETCD_SERVERS, "https://")):
+            raise PreflightError(
+                f"{state.host.name}: none of {', '.join(paths)} sets --etcd-servers",
+                hint=f"set it in the unit or in its environment file; {UNCHANGED}",
+            )
+
+
+def _risks(session: Session, restore: Restore, lost: Sequence[Host]) -> Iterator[str]:
+    if lost and restore.way != "start" and not tolerance(len(restore.members)):
+        count = len(restore.members)
+        yield f"etcd has {count} member{'s' * (count > 1)} afterwards, and tolerates no failure until you add more"
+    if owner := endpoint.lost_owner(session.cluster, lost):
+        yield (
+            f"api_endpoint {session.cluster.settings.api_endpoint} is lost with {owner}: workers have no API until you "
+            f"run set-endpoint, and would use the old data if {owner} returned"
+        )

@@ -1,0 +1,81 @@
+"""Describe a restore: its data, what is lost, and its changes on hosts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.model.inventory import Cluster
+from scaler.plan.plan import Plan
+from scaler.plan.recipes.restore import new_balancers
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from datetime import datetime
+
+    from scaler.model.etcd_data import Restore
+    from scaler.plan.plan import AnyPlan
+
+
+def result(plan: AnyPlan, cluster: object, arrow: str) -> list[str]:
+    """Return the way of a restore, and the numbers that it changes; nothing for another plan."""
+    if not (isinstance(plan, Plan) and isinstance(cluster, Cluster) and (restore := plan.restore)):
+        return []
+    ways = {
+        "start": "the members start with their own data",
+        "survivor": f"etcd continues from the data of {restore.source}",
+        "snapshot": "etcd goes back to a snapshot",
+    }
+    parts, lost = [ways[restore.way]], {host.name for host in plan.leaving}
+    groups = {"masters": (cluster.masters, restore.masters), "etcd members": (cluster.etcd, restore.members)}
+    for what, (group, serving) in groups.items():
+        before = {host.name for host in group}
+        if (after := before.union(serving) - lost) != before:
+            parts.append(f"{what} {len(before)} {arrow} {len(after)}")
+    return parts
+
+
+def roles(plan: Plan, restore: Restore) -> dict[str, str]:
+    """Return what becomes of each host of the plan."""
+    kept = "is started" if restore.way == "start" else "gets the restored data"
+    found = {host.name: kept if host.name in restore.members else "its API server is started" for host in plan.hosts}
+    found |= dict.fromkeys(restore.rebuilt, "is built from standby")
+    return found | {host.name: "permanently lost; is fenced and removed" for host in plan.leaving}
+
+
+def notes(restore: Restore) -> Iterator[str]:
+    """Yield how old the data is, and what is lost."""
+    if restore.revision:
+        source = restore.snapshot or f"the member on {restore.source}"
+        yield f"Data: {source}, revision {restore.revision}, {_age(restore.written, restore.began)}"
+    yield {
+        "start": "Lost: nothing",
+        "survivor": f"Lost: only writes that had not reached {restore.source}",
+        "snapshot": "Lost: all writes since then. Pods that the snapshot lacks are deleted; volumes do not go back",
+    }[restore.way]
+
+
+def _age(written: datetime | None, now: datetime) -> str:
+    if written is None:
+        return "of unknown age"
+    minutes = max(0, int((now - written).total_seconds()) // 60)
+    parts = {"d": minutes // 1440, "h": minutes // 60 % 24, "min": minutes % 60}
+    age = " ".join(f"{count} {unit}" for unit, count in parts.items() if count) or "less than a minute"
+    return f"last written on {written:%Y-%m-%d %H:%M:%S} UTC, {age} ago"
+
+
+def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
+    """Yield each change of hosts, after the names of these hosts."""
+    restore = plan.restore
+    if restore is None:
+        return
+    yield restore.needs_tool, "install etcdutl beside etcd"
+    yield plan.hosts_of("halts-control-plane"), "stop the control plane; the API is down until it starts again"
+    yield plan.hosts_of("swaps-data"), f"keep etcd's old data as member{restore.suffix} in its data directory"
+    if plan.batches("fences-lost-hosts"):
+        lost = ", ".join(restore.fenced.values())
+        yield restore.members, f"drop connections from {lost} to etcd (scaler-fence.service)"
+        yield restore.masters if restore.way != "start" else (), f"remove {lost} from --etcd-servers"
+        balancers = [host.name for host in plan.reachable(cluster.loadbalancers)] if cluster.settings.vip else []
+        yield balancers, "raise Keepalived's priority, if another load balancer does not answer"
+        yield ["this machine"], f"delete {lost} from the inventory, and list them in fenced.txt beside it"
+    yield new_balancers(cluster, restore), f"configure and start the load balancer, and take VIP {cluster.settings.vip}"

@@ -1,0 +1,73 @@
+"""``scaler restore``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from scaler.cli import names
+from scaler.cli.options import Cluster, Expect, Format, PlanOnly, Verbose, Yes
+from scaler.cli.output.report import Output, reporting
+from scaler.cli.run_change import change_hosts
+
+_EXAMPLES = """Examples:
+
+scaler restore --cluster prod --plan
+
+scaler restore --dead m2,m3 --cluster prod
+
+scaler restore --snapshot snapshot.db --cluster prod
+
+scaler restore --snapshot snapshot.db --dead m1,m2,m3 --standby m4 --cluster prod"""
+
+
+def _split(values: list[str]) -> list[str]:
+    return [name for value in values for name in value.replace(",", " ").split()]
+
+
+def restore(
+    cluster: Cluster,
+    snapshot: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Go back to this snapshot, whatever data the members have.")
+    ] = None,
+    dead: Annotated[
+        list[str],
+        typer.Option(
+            metavar="HOST,...", help="Masters and etcd members that are permanently lost.", autocompletion=names.hosts
+        ),
+    ] = [],  # noqa: B006 - never changed
+    standby: Annotated[
+        list[str],
+        typer.Option(
+            metavar="HOST,...",
+            help="If all masters or members are lost: the new host. Default: the first that passes preflight.",
+            autocompletion=names.standby,
+        ),
+    ] = [],  # noqa: B006 - never changed
+    plan: PlanOnly = False,
+    expect: Expect = None,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Restore a control plane that has lost quorum or its data.
+
+    Start the etcd members that have their data; if they are too few, continue from the newest one; or go back to a
+    snapshot. Only SSH is needed. The data is tested before anything stops, old data is kept, and lost hosts are fenced
+    and removed. After an interruption, run the same command again.
+
+    Exit code 0: the API is back. 3: the snapshot is of another cluster. 4: a host neither answers nor is named with
+    --dead. 5: etcd has quorum, and no snapshot is named. 8: the snapshot is damaged. 9: a step failed.
+    """
+    with reporting("restore", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+        from scaler.app.restore.planning import RestoreRequest, prepare
+
+        request = RestoreRequest(snapshot, _split(dead), _split(standby))
+        change_hosts(report, cluster, "restore", lambda session: prepare(session, request, progress=report.say))
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command("restore", epilog=_EXAMPLES)(restore)

@@ -1,0 +1,147 @@
+"""Read the end of an etcd member's write-ahead log, and commit the entries in a copy of it.
+
+A log file is a row of frames: eight bytes of length, a protobuf record, and padding to a multiple of eight bytes.
+Each record has the CRC-32C of the data of all records up to it.
+"""
+
+import glob
+import os
+import struct
+from typing import Any, Dict, List, NamedTuple, Tuple
+
+_METADATA, _ENTRY, _STATE, _SNAPSHOT = 1, 2, 3, 5
+# A power cut can tear the records of the last write. etcd itself verifies the earlier ones when it starts.
+_VERIFIED_RECORDS = 64
+_PADDED = 1 << 63
+
+
+class Record(NamedTuple):
+    """One record; ``end`` is the offset of the next frame."""
+
+    kind: int
+    crc: int
+    data: bytes
+    end: int
+
+
+class Log(NamedTuple):
+    """The IDs in a log, the term and index of its last entry, its last raft state, and the place where it ends."""
+
+    cluster_id: int
+    member_id: int
+    term: int
+    last_index: int
+    state: Dict[int, Any]
+    path: str
+    last: Record
+
+
+def _varint(data: bytes, at: int) -> Tuple[int, int]:
+    value = 0
+    for number, byte in enumerate(data[at : at + 10]):
+        value |= (byte & 0x7F) << 7 * number
+        if byte < 0x80:
+            return value, at + number + 1
+    raise ValueError("a number is incomplete")
+
+
+def fields(message: bytes) -> Dict[int, Any]:
+    """Return the integers and byte strings of a protobuf message by field number; raises ValueError."""
+    found: Dict[int, Any] = {}
+    at = 0
+    while at < len(message):
+        tag, at = _varint(message, at)
+        value, at = _varint(message, at)
+        if tag & 7 == 0:
+            found[tag >> 3] = value
+        elif tag & 7 == 2 and at + value <= len(message):
+            found[tag >> 3], at = message[at : at + value], at + value
+        else:
+            raise ValueError("a field is incomplete or has an unknown type")
+    return found
+
+
+def _encoded(number: int) -> bytes:
+    return bytes([number]) if number < 0x80 else bytes([number & 0x7F | 0x80]) + _encoded(number >> 7)
+
+
+def _crc_of_byte(value: int) -> int:
+    for _ in range(8):
+        value = value >> 1 ^ (0x82F63B78 if value & 1 else 0)
+    return value
+
+
+_CRC_TABLE = [_crc_of_byte(byte) for byte in range(256)]
+
+
+def crc32c(data: bytes, before: int = 0) -> int:
+    """Continue the CRC-32C ``before`` with ``data``."""
+    crc = before ^ 0xFFFFFFFF
+    for byte in data:
+        crc = _CRC_TABLE[(crc ^ byte) & 0xFF] ^ crc >> 8
+    return crc ^ 0xFFFFFFFF
+
+
+def _records(path: str) -> List[Record]:
+    """Return the records of a file, up to the first one that was not written completely."""
+    with open(path, "rb") as file:
+        content = file.read()
+    found: List[Record] = []
+    at = 0
+    while at + 8 <= len(content):
+        (word,) = struct.unpack_from("<Q", content, at)
+        size = word & (1 << 56) - 1
+        end = at + 8 + size + (word >> 56 & 7 if word & _PADDED else 0)
+        try:
+            record = fields(content[at + 8 : at + 8 + size]) if end <= len(content) else {}
+            found.append(Record(record[1] + 0, record.get(2, 0) + 0, b"" + record.get(3, b""), end))
+        except (KeyError, TypeError, ValueError):
+            break
+        at = end
+    for number in range(max(1, len(found) - _VERIFIED_RECORDS), len(found)):
+        if crc32c(found[number].data, found[number - 1].crc) != found[number].crc:
+            return found[:number]
+    return found
+
+
+def read_log(directory: str) -> Log:
+    """Read the last two files of the log in ``directory``, since the last one may have no entry; raises ValueError."""
+    paths = sorted(glob.glob(os.path.join(glob.escape(directory), "*.wal")))[-2:]
+    ids: Dict[int, Any] = {}
+    state: Dict[int, Any] = {}
+    records: List[Record] = []
+    term = index = 0
+    for path in paths:
+        records = _records(path)
+        for record in records:
+            values = fields(record.data)
+            numbers = {key: value for key, value in values.items() if isinstance(value, int)}
+            if record.kind == _METADATA:
+                ids = numbers
+            elif record.kind == _STATE:
+                state = numbers
+            elif record.kind == _ENTRY:
+                # A new leader replaces entries by writing others with the same index.
+                term, index = numbers.get(2, 0), numbers.get(3, 0)
+            elif record.kind == _SNAPSHOT and numbers.get(1, 0) > index:
+                term, index = numbers.get(2, 0), numbers[1]
+    if not ids or not records:
+        raise ValueError("%s has no readable log" % directory)
+    return Log(ids.get(2, 0), ids.get(1, 0), term, index, state, paths[-1], records[-1])
+
+
+def commit_all(log: Log) -> None:
+    """Record that all entries of ``log`` are committed, as its member would after winning an election.
+
+    A follower learns only later that the leader has acknowledged a write, and --force-new-cluster discards the entries
+    that are not known to be committed.
+    """
+    state = {1: max(log.state.get(1, 0), log.term), 2: log.state.get(2, 0), 3: log.last_index}
+    data = b"".join(bytes([field << 3]) + _encoded(value) for field, value in state.items())
+    record = b"\x08%c\x10%s\x1a%s%s" % (_STATE, _encoded(crc32c(data, log.last.crc)), _encoded(len(data)), data)
+    padding = -len(record) % 8
+    with open(log.path, "r+b") as file:
+        file.seek(log.last.end)
+        file.write(struct.pack("<Q", len(record) | (_PADDED | padding << 56 if padding else 0)))
+        file.write(record + bytes(padding))
+        file.truncate()

@@ -1,0 +1,50 @@
+"""Keep the addresses of the hosts that a restore has fenced, in a file beside the inventory."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import InputError
+from scaler.gateways.local import text
+from scaler.gateways.local.files import write_atomically
+from scaler.model.names import is_address
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    from scaler.model.inventory import Cluster
+
+_HEADER = "# Hosts that scaler restore has fenced, as ADDRESS NAME. They may return with etcd's old data.\n"
+
+
+def path_of(cluster: Cluster) -> Path:
+    """Return the path of the file."""
+    return cluster.directory / "fenced.txt"
+
+
+def read(cluster: Cluster) -> dict[str, str]:
+    """Return the names of the fenced hosts by address."""
+    path, found = path_of(cluster), {}
+    for number, line in enumerate(text.read(path).splitlines() if path.exists() else (), 1):
+        match line.partition("#")[0].split():
+            case []:
+                pass
+            case [address, name] if is_address(address) and "%" not in address:
+                found[address] = name
+            case _:
+                raise InputError(f"{path}:{number}: not an IP address and a name", hint="correct or delete the line")
+    return found
+
+
+def write(cluster: Cluster, names: Mapping[str, str]) -> None:
+    """Store the ``names`` of the fenced hosts by address."""
+    if names != read(cluster):
+        lines = "".join(f"{address} {name}\n" for address, name in names.items())
+        write_atomically(path_of(cluster), (_HEADER + lines).encode())
+
+
+def vrrp_peers(cluster: Cluster) -> list[str]:
+    """Return the fenced addresses that may run Keepalived: without advertisements, they would take the VIP too."""
+    masters = {host.name for host in cluster.masters}
+    return list(read(cluster)) if any(host.name in masters for host in cluster.loadbalancers) else []

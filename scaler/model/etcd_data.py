@@ -1,0 +1,93 @@
+"""Describe etcd's data as its files show it, and a restore of that data."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from pathlib import Path
+from typing import Literal
+
+from pydantic import Field
+
+from scaler.model.base import Value
+from scaler.model.etcd import Member
+from scaler.model.names import NodeName
+
+
+class DataSummary(Value):
+    """The content of a database or a snapshot.
+
+    ``uid`` is that of the namespace kube-system: a restore keeps it, and an emptied etcd has another one, or none.
+    ``cas`` are the cluster's CAs in PEM. ``written`` is the last renewal of a Lease, which happens every few seconds.
+    """
+
+    revision: int
+    members: tuple[Member, ...] = ()
+    uid: str = ""
+    cas: tuple[str, ...] = ()
+    written: datetime | None = None
+    namespaces: tuple[str, ...] = ()
+    nodes: tuple[str, ...] = ()
+
+
+class LogEnd(Value):
+    """The IDs in a member's write-ahead log, and its last entry."""
+
+    cluster_id: int
+    member_id: int
+    term: int
+    last_index: int
+
+    @property
+    def position(self) -> tuple[int, int]:
+        """The key by which raft decides which of two logs is newer."""
+        return self.term, self.last_index
+
+
+class Restore(Value):
+    """How a control plane is restored: by starting its members, from the data on ``source``, or from ``snapshot``.
+
+    ``revision`` and ``written`` describe that data. ``members`` and ``masters`` are the hosts that serve afterwards;
+    those that come from standby are also in ``rebuilt``. ``fenced`` has the names of the lost hosts by their addresses.
+    """
+
+    way: Literal["start", "survivor", "snapshot"]
+    began: datetime
+    source: NodeName
+    snapshot: Path | None = None
+    sha256: str = ""
+    revision: int = 0
+    written: datetime | None = None
+    members: tuple[NodeName, ...]
+    masters: tuple[NodeName, ...]
+    rebuilt: tuple[NodeName, ...] = ()
+    fenced: dict[str, str] = Field(default={})
+    # The hosts that get etcdutl from the store.
+    needs_tool: tuple[NodeName, ...] = ()
+
+    @property
+    def suffix(self) -> str:
+        """The end of the names of the directories with the old data."""
+        return f".before-{self.began:%Y%m%d-%H%M%S}"
+
+
+class RestoreRecord(Value):
+    """The last restore of a member's data, as stored beside that data."""
+
+    version: Literal[1] = 1
+    restore: Restore
+    phase: Literal["staged", "swapping", "swapped", "finished"] = "staged"
+
+
+class MemberFiles(Value):
+    """The files of a member: ``data`` and ``log`` are None if it has none, or if they cannot be read for ``damage``.
+
+    ``tool`` is the path of etcdutl, if the host has it.
+    """
+
+    free_bytes: int
+    size_bytes: int
+    tool: str = ""
+    record: RestoreRecord | None = None
+    data: DataSummary | None = None
+    log: LogEnd | None = None
+    damage: str = ""

@@ -1,0 +1,72 @@
+"""Restore a control plane: prove the data, stage it, stop, fence, swap the data, start, verify.
+
+Every member gets the same data and the same new cluster ID, so all start together and none has to join.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.plan.recipes import add_node, only_if, together
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.etcd_data import Restore
+    from scaler.model.inventory import Cluster
+    from scaler.plan.plan import StepSpec
+
+CHANGE = "restore"
+# A new revision follows the clock, so that it is above those of all earlier restores, also of unknown ones.
+_REVISIONS_PER_SECOND = 100_000
+_LEAST_BUMP = 1_000_000_000
+
+
+def new_revision(restore: Restore, revision: int) -> int:
+    """Return the revision at which data with ``revision`` continues: clients then list all objects again."""
+    return max(int(restore.began.timestamp()) * _REVISIONS_PER_SECOND, revision + _LEAST_BUMP)
+
+
+def new_balancers(cluster: Cluster, restore: Restore) -> list[str]:
+    """Return the rebuilt master if it has to hold the VIP, because all load balancers are lost."""
+    lost = set(restore.fenced.values())
+    takes_over = cluster.settings.vip and cluster.loadbalancers
+    needed = takes_over and all(host.name in {*lost, *restore.rebuilt} for host in cluster.loadbalancers)
+    return [name for name in restore.rebuilt if needed and name in restore.masters]
+
+
+def data_steps(restore: Restore, done: str) -> tuple[StepSpec, ...]:
+    """Return the steps before anything starts; an earlier run may have ``done`` the phase "staged" or "swapped"."""
+    hosts = list(dict.fromkeys((*restore.masters, *restore.members)))
+    replaces = restore.way != "start"
+    prepare = (
+        *together(restore.rebuilt, "control_plane_installed"),
+        *together([restore.source], *only_if(replaces, "data_proven")),
+        *together(restore.members, *only_if(replaces, "data_staged")),
+    )
+    swap = (
+        *together(hosts, *only_if(replaces, "control_plane_halted"), *only_if(restore.fenced, "lost_hosts_fenced")),
+        *together(restore.members, *only_if(replaces, "data_swapped")),
+    )
+    return {"": prepare + swap, "staged": swap, "swapped": ()}[done]
+
+
+def service_steps(
+    cluster: Cluster, restore: Restore, lost: Sequence[str], *, moves: bool, network: bool
+) -> tuple[StepSpec, ...]:
+    """Return the steps from the start of etcd; the ``lost`` hosts leave the inventory as soon as the API is back."""
+    hosts, first = list(dict.fromkeys((*restore.masters, *restore.members))), restore.masters[:1]
+    nodes = [name for name in restore.rebuilt if name in restore.masters]
+    from_file = restore.way == "snapshot"
+    return (
+        *together(restore.members, "members_started"),
+        *together(restore.masters, "masters_started"),
+        *together(first, "lease_taken_over", *only_if(from_file, "old_journals_deleted")),
+        *together(new_balancers(cluster, restore), "vip_rebuilt"),
+        *together(restore.rebuilt, "rebuilt_hosts_written"),
+        *together(lost, *only_if(moves, "endpoint_moved"), "inventory_pruned", "lost_nodes_deleted"),
+        *together(first, *only_if(cluster.settings.cni == "calico" and (lost or from_file), "etcd_clients_updated")),
+        *together(nodes, *add_node.node_steps(network=network)),
+        *together(first, "restore_verified"),
+        *together(hosts, "restore_finished"),
+    )

@@ -1,0 +1,123 @@
+"""Verify a restored control plane, and list where the cluster and the inventory now differ."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways import kube
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import KubeError, resources
+from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.plan.endpoint import find_owner
+from scaler.plan.quorum import tolerance
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.steps.restore.data import Paths, restore_of, run_script
+from scaler.steps.workers.one_pod import start_pod
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+ENDPOINT_SECONDS = 30.0
+
+
+class VerifyRestore(FixedDescription, NoUndo):
+    """Ensure that the API server decrypts the restored Secrets, and that a kubelet starts a pod."""
+
+    title = "Read a Secret and start a pod"
+    description = (
+        "Read Secrets of the restored data, which verifies the encryption key.",
+        "Wait for the API at its endpoint, start a pod on a worker, and read its logs.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Read Secrets, and run the pod; on a master if the workers have no endpoint."""
+        try:
+            context.kube.get(resources.SECRETS, namespace="kube-system", limit=10)
+        except KubeError as e:
+            raise StepError(
+                f"the restored Secrets cannot be read: {e.message}",
+                hint="give the API servers the --encryption-provider-config with the keys from the time of the data",
+            ) from e
+        if advice := _if_endpoint_is_down(context):
+            context.postpone("api_endpoint", advice)
+        workers = [] if advice else [host.name for host in context.cluster.working()]
+        failure = start_pod(context, workers or [host.name for host in context.masters], "the restore")
+        return {hosts[0].name: failure} if failure else {}
+
+
+def _if_endpoint_is_down(context: StepContext) -> str:
+    """Return what to do if the API does not answer through the endpoint of the workers."""
+    cluster, settings = context.cluster, context.cluster.settings
+    lost = find_owner(context.plan.leaving, settings.api_host, ()) or (settings.vip and not cluster.loadbalancers)
+    probe = context.kube.at(settings.api_endpoint).within(5).why_not_ready
+    why = "it is lost" if lost else wait_while(context.clock, probe, timeout=ENDPOINT_SECONDS, every=0.5)
+    if not why or settings.balancer_on_each_node:
+        return ""
+    direct = settings.endpoint_for(context.masters[0], master=True)
+    balancer = "set up a load balancer: scaler add-loadbalancer HOST; or " if settings.vip else ""
+    return (
+        f"workers have no API, since {settings.api_endpoint} does not answer: {why}; {balancer}move the endpoint: "
+        f"scaler set-endpoint --address {direct}"
+    )
+
+
+class FinishRestore(FixedDescription, NoUndo):
+    """Ensure that the members have no temporary copies, and report what is left to do."""
+
+    title = "List the differences from the inventory"
+    description = (
+        "Delete the temporary copies. List each Node that is missing, or should not exist, with its command.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Compare the Nodes with the inventory, then record the end of the restore on each member."""
+        restore = restore_of(context)
+        for name, advice in (*_node_differences(context), *_member_differences(context)):
+            context.postpone(name, advice)
+
+        def finish(host: Host) -> None:
+            found = run_script(context, host, "finish", Paths, "the copies cannot be deleted", suffix=restore.suffix)
+            old_data.update({host.name: found.paths} if found.paths else {})
+
+        old_data = context.measures["old_data"] = dict[str, tuple[str, ...]]()
+        return failures_on([host for host in hosts if host.name in restore.members and restore.way != "start"], finish)
+
+
+def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+    cluster = context.cluster
+    nodes = {node.name: node for node in kube.node_metadata(context.kube)}
+    for host in without(cluster.working(), nodes):
+        yield host.name, f"it is a worker, but the data has no Node for it: scaler add-node {host.name}"
+    for host in without(cluster.masters if cluster.settings.masters_are_nodes else (), nodes):
+        yield host.name, "it is a master, but the data has no Node for it; run there: systemctl restart kubelet"
+    listed = {host.name for host in (*cluster.masters, *cluster.workers)}
+    for name, node in nodes.items():
+        if name not in listed:
+            yield name, f"the data has its Node, but it is not in the cluster: scaler kubectl -- delete node {name}"
+        elif {RUN_ANNOTATION, LEAVING_ANNOTATION} & node.metadata.annotations.keys():
+            yield name, f"the data has its Node cordoned by an unfinished run: scaler kubectl -- uncordon {name}"
+
+
+def _member_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+    cluster, restore = context.cluster, restore_of(context)
+    group = "masters" if cluster.own_etcd else "etcd"
+    for name in restore.fenced.values():
+        yield name, "it is fenced, and still has the old data and its keys: reinstall it before it is switched on"
+    for host in without((*cluster.masters, *without(cluster.etcd, restore.masters)), restore.members):
+        remove = f"scaler {REMOVE_COMMANDS['masters' if host in cluster.masters else 'etcd']} {host.name} --allow-even"
+        if host.name in context.plan.dead:
+            yield host.name, f"it is lost, and still in the cluster: {remove} --dead"
+        elif host in cluster.etcd:
+            yield host.name, f"its member has no data; remove it, then add it again: {remove}"
+    if restore.fenced and not tolerance(count := len(cluster.etcd)):
+        hosts = " ".join(["HOST"] * (3 - count))
+        yield "etcd", f"it tolerates no failure; put new hosts on standby, then: scaler {ADD_COMMANDS[group]} {hosts}"
+
+
+VERIFY_RESTORE, FINISH_RESTORE = VerifyRestore(), FinishRestore()

@@ -1,0 +1,131 @@
+"""Install, stop and start the control plane of a restore."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import GuardError, StepError
+from scaler.facts import etcd_data
+from scaler.gateways.timeouts import limit_text
+from scaler.plan.quorum import quorum
+from scaler.steps import units
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.control_plane.api_servers import must_be_ready
+from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
+from scaler.steps.etcd.health import client_url, converge, data_difference
+from scaler.steps.restore.data import PROOFS, member_on, restore_of
+from scaler.steps.restore.fence import must_be_silent
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+QUORUM_SECONDS = 60.0
+
+
+class InstallControlPlane(FixedDescription, NoUndo):
+    """Ensure that the hosts from standby have the files of a master or a member, and run nothing yet."""
+
+    title = "Install the new host's files (no services started)"
+    description = ("Install binaries and units, with certificates and keys from the inventory's pki_dir.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Run the playbooks of a cluster's first hosts."""
+        restore, failures = restore_of(context), dict[str, str]()
+        members = [context.plan.host(name) for name in restore.members]
+        urls = [client_url(host) for host in (context.cluster.etcd if restore.way == "start" else members)]
+        for host in hosts:
+            master = host.name in restore.masters
+            lists = {host.name: urls} if master else None
+            failures |= install_hosts(
+                context, [host], [], etcd_servers=lists, group="masters" if master else "etcd", first=True
+            )
+        return failures
+
+
+class HaltControlPlane(FixedDescription, NoUndo):
+    """Ensure that no API server, controller or member runs, also after a reboot, and that no newer data is lost."""
+
+    title = "Stop the control plane"
+    description = (
+        "Verify again that the lost hosts are silent.",
+        "Stop and disable the API servers, controller managers and schedulers, then etcd. Pods keep running.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Stop the units, and compare the survivor's log with the proven copy."""
+        restore = restore_of(context)
+        members, masters = ([h for h in hosts if h.name in names] for names in (restore.members, restore.masters))
+        must_be_silent(context.ssh, members, restore.fenced)
+
+        def stop_master(host: Host) -> None:
+            units.stop(context, host, *CONTROLLERS)
+            context.installer.masters.prepare_stop(context.ssh, host)
+            units.stop(context, host, APISERVER)
+
+        failures = failures_on(masters, stop_master)
+        failures = failures or failures_on(members, lambda host: units.stop(context, host, ETCD_UNIT))
+        for proof in () if failures else context[PROOFS]:
+            source = context.plan.host(restore.source)
+            log = proof.position and etcd_data.read_files(context.ssh, source, member_on(context, source)).log
+            if log and log.position != proof.position:
+                raise GuardError(f"{source.name} has received writes since its data was copied; no data was replaced")
+        return failures
+
+
+class StartMembers(FixedDescription, NoUndo):
+    """Ensure that etcd has quorum, and that its members have the same data."""
+
+    title = "Start etcd"
+    description = ("Start the members together, wait for quorum, and compare the digests of their data.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Start all members at once: each one's start ends only when there is quorum."""
+        context.etcd = context.etcd.without(context.cluster.etcd).including(hosts)
+        failures = failures_on(hosts, lambda host: units.start(context, host, ETCD_UNIT))
+        # A member that keeps its own data may be damaged; the others are enough if they have quorum.
+        replaced = restore_of(context).way != "start"
+
+        def why_unhealthy() -> str:
+            state = context.etcd.inspect()
+            needed = len(hosts) if replaced else quorum(len(state.voting_members))
+            if len(state.healthy) < needed:
+                return f"{len(state.healthy)} of {len(state.voting_members)} members are healthy"
+            return data_difference(context.etcd, state)
+
+        if why := converge(context.clock, why_unhealthy, timeout=QUORUM_SECONDS, every=0.5):
+            logs = "".join(units.log_excerpt(context, host, ETCD_UNIT) for host in hosts)
+            raise StepError(
+                f"etcd is not healthy after {limit_text(QUORUM_SECONDS)}: {why}{logs}",
+                hint="" if replaced else "if a member's data is damaged, rename its directory 'member'",
+            )
+        for host in (host for host in hosts if host.name in failures and not replaced):
+            context.postpone(host.name, f"etcd does not start{units.log_excerpt(context, host, ETCD_UNIT)}")
+        return {}
+
+
+class StartMasters(FixedDescription, NoUndo):
+    """Ensure that the API servers are ready, and that the controllers run."""
+
+    title = "Start the API servers and controllers"
+    description = ("Start each API server, wait until it is ready, then start its controller manager and scheduler.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Start the units that do not run."""
+
+        def start(host: Host) -> None:
+            try:
+                units.start(context, host, APISERVER)
+            except StepError as e:
+                raise StepError(e.message + units.log_excerpt(context, host, APISERVER)) from e
+            must_be_ready(context, host)
+            units.start(context, host, *CONTROLLERS)
+
+        context.masters[:] = hosts
+        return failures_on(hosts, start)
+
+
+INSTALL_CONTROL_PLANE, HALT_CONTROL_PLANE = InstallControlPlane(), HaltControlPlane()
+START_MEMBERS, START_MASTERS = StartMembers(), StartMasters()
