@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler import assets
 from scaler.cli import names
 from scaler.cli.options import (
     AllowEven,
@@ -77,13 +76,13 @@ _REMOVE_ETCD = """Examples:
 scaler remove-etcd e4 e5 --cluster prod --plan
 
 scaler remove-etcd e2 --cluster prod --dead --allow-even --yes"""
-_SNAPSHOT = f"""Examples:
+_SNAPSHOT = """Examples:
 
 scaler snapshot --cluster prod
 
 scaler snapshot --cluster prod --keep 30 --directory /srv/backup/etcd
 
-To restore a snapshot: {assets.page("how-to/restore-etcd.md")}"""
+To go back to a snapshot: scaler restore --snapshot FILE --cluster prod"""
 _INIT = """Example: scaler init --cluster prod"""
 
 

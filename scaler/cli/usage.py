@@ -28,7 +28,6 @@ _SYNONYMS = {
 }
 # Commands that users look for, and the pages that describe the task.
 _PAGES = {
-    "restore": {"To restore etcd from a snapshot": "how-to/restore-etcd.md"},
     "upgrade": {
         "To upgrade Kubernetes": "how-to/prepare-an-upgrade.md",
         "To upgrade scaler": "how-to/install-and-upgrade.md",

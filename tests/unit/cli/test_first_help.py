@@ -13,7 +13,7 @@ from scaler.cli.main import app
 from tests.messages import naming
 from tests.unit.cli.test_usage import COMMANDS, help_of
 
-RESTORE, UPGRADE = assets.page("how-to/restore-etcd.md"), assets.page("how-to/prepare-an-upgrade.md")
+UPGRADE = assets.page("how-to/prepare-an-upgrade.md")
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ RESTORE, UPGRADE = assets.page("how-to/restore-etcd.md"), assets.page("how-to/pr
     [
         ("", ("running cluster", "scaler adopt")),
         ("", ("new cluster", "scaler inventory new")),
-        ("snapshot", (RESTORE,)),
+        ("snapshot", ("scaler restore --snapshot",)),
         ("scale", ("--partial", "includes --partial-shrink")),
         ("remove-master", ("--dead", "verifies", "SSH")),
         ("adopt", ("--yes", "unknown SSH host key")),
@@ -34,8 +34,7 @@ def test_help_explains(command: str, words: tuple[str, ...]) -> None:
 @pytest.mark.parametrize(
     ("line", "advice"),
     [
-        ("restore", RESTORE),
-        ("help restore", RESTORE),
+        ("help upgrade", UPGRADE),
         ("upgrade --cluster prod", UPGRADE),
         ("--cluster prod status", "after the command: scaler COMMAND --cluster"),
         ("job -c prod list", "after the command: scaler job COMMAND -c"),

@@ -1,0 +1,72 @@
+"""Clusters with three masters for the tests of ``scaler restore``, and what these tests verify."""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from scaler.gateways.kube import resources
+from scaler.lab.layout import Lab
+from scaler.lab.layouts import LabLayout
+from scaler.lab.tools import within
+from tests.lab import foreign
+from tests.lab.conftest import keep_labs, running_cluster
+from tests.lab.endpoints import MovingCluster
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+NAME = os.environ.get("SCALER_TEST_LAB", "") + "restore"
+VIP_ON_MASTERS = ("--vip", "--loadbalancers", "0")
+
+
+@contextmanager
+def own_cluster(state: Path, *up: str, grow: tuple[str, ...] = ("add-master", "m2", "m3")) -> Iterator[MovingCluster]:
+    """Create a cluster with the worker n1, and grow its control plane; m4 and n2 are on standby."""
+    with running_cluster(NAME, state, keep=keep_labs(), up=("--masters", "4", "--workers", "2", *up)) as cluster:
+        found = MovingCluster(cluster.where, cluster.where.inventory, cluster.environment)
+        found.does("add-node", "n1", "--yes")
+        found.does(*grow, "--yes")
+        yield found
+
+
+@contextmanager
+def kubeasz_cluster(home: Path, *up: str) -> Iterator[MovingCluster]:
+    """Adopt three masters and the worker n1. No member has etcdutl, and the lab's store has it."""
+    with foreign.adopted(LabLayout.kubeasz, home, ["--masters", "3", "--workers", "2", *up], []) as found:
+        found.move_registry("n1")
+        yield MovingCluster(Lab(foreign.NAME), home / "prod", found.environment)
+
+
+def namespaces(cluster: MovingCluster) -> set[str]:
+    return {each["metadata"]["name"] for each in cluster.kube.get(resources.NAMESPACES)}
+
+
+def revision(cluster: MovingCluster) -> int:
+    return int(json.loads(cluster.kubectl("get", "--raw=/api/v1/namespaces"))["metadata"]["resourceVersion"])
+
+
+def databases(cluster: MovingCluster, name: str) -> set[str]:
+    """Return the inode of each database in the data directory of a host, without temporary copies."""
+    line = "find /var/lib/etcd -path '*/member*/snap/db' ! -path '*/scaler-restore/*' -printf '%i\n'"
+    return set(cluster.hosts[name].exec(["sh", "-c", line]).out.split())
+
+
+def must_be_healthy(cluster: MovingCluster) -> Any:
+    status = cluster.does("status", "--wait=3m")
+    assert len({member["cluster_id"] for member in status["etcd"]["members"]}) == 1
+    return status
+
+
+def old_masters_must_serve(cluster: MovingCluster, *names: str) -> None:
+    """Switch lost masters on, and wait until they have formed their own cluster."""
+    for name in names:
+        cluster.hosts[name].power_on()
+
+    def ready() -> bool:
+        return not any(cluster.kube.at(cluster.server(name)).within(2).why_not_ready() for name in names)
+
+    assert within(180, ready, every=1)
