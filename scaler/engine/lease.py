@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import LockedError, ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import lease
+from scaler.gateways.kube.errors import EtcdFullError
 from scaler.gateways.kube.lease import LeaseChangedError
 
 if TYPE_CHECKING:
@@ -93,12 +94,12 @@ class Lease:
 
     def must_hold(self) -> None:
         """Raise LockedError if another run holds the Lease, or if it expired because it could not be renewed."""
-        why = ""
+        why, hint = "", "check that the API answers"
         if self._age() > 2 * self._seconds / RENEWALS:
             try:
                 self.renew()
             except ScalerError as e:
-                why = f": {e.message}"
+                why, hint = f": {e.message}", e.hint if isinstance(e, EtcdFullError) else hint
         if self._lost:
             raise LockedError(
                 f"{self._lost}; aborting the run",
@@ -108,7 +109,7 @@ class Lease:
             raise LockedError(
                 f"the lease of cluster {self._cluster} could not be renewed for {self._age():.0f} s and has expired"
                 f"{why}; aborting the run",
-                hint="check that the API answers, then run the same command again",
+                hint=f"{hint}, then run the same command again",
             )
 
     def release(self) -> None:

@@ -378,7 +378,8 @@ def test_an_alarm_of_etcd_refuses_the_change(masters: Masters) -> None:
     assert "m1 has raised the alarm NOSPACE" in status
     assert "no leader" not in status, status
     assert code == 5, envelope
-    assert "etcd has an alarm: NOSPACE of m1" in envelope["error"]["message"]
+    assert "alarm NOSPACE of m1" in envelope["error"]["message"]
+    assert "scaler defrag" in envelope["error"]["hint"]
     again = ("add-master", "m2", "--allow-even", "--plan", "--cluster", FRONTED)
     wait_until(lambda: cluster.scaler(*again).status == 0, "the same command goes through", timeout=60)
 

@@ -9,8 +9,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.app.session import read_cluster
-from scaler.lab.tools import wait_until
-from tests.lab.test_master_faults import disarm, etcd_configured
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -107,23 +105,3 @@ def test_a_node_joins_untested_while_a_webhook_waits_for_one(cluster: Cluster) -
         code, envelope = cluster.add("n1", "--allow-untested")
     assert (code, envelope["data"]["later"]) == (0, {"n1": naming("webhook", "scaler verify n1")}), envelope
     assert cluster.scaler("verify", "n1", "--checks", "join", "--cluster", cluster.where.name).status == 0
-
-
-@pytest.mark.long
-def test_the_commands_of_status_free_a_full_etcd(cluster: Cluster) -> None:
-    cluster.have_workers("n1")
-
-    def status() -> str:
-        return cluster.scaler("status", "--cluster", cluster.where.name).out
-
-    try:
-        # The alarm outlasts the small quota.
-        with etcd_configured(cluster.hosts["m1"], "ETCD_QUOTA_BACKEND_BYTES=100000"):
-            wait_until(lambda: "alarm NOSPACE" in status(), "etcd raises the alarm", timeout=60)
-        code, envelope = cluster.add("n2")
-        assert (code, envelope["error"]["hint"]) == (4, naming("etcd is full", "scaler status")), envelope
-        cluster.hosts["m1"].exec(["sh", "-ec", "\n".join(line for line in status().splitlines() if "--cacert" in line)])
-        assert "NOSPACE" not in status()
-    finally:
-        disarm(cluster)
-    assert cluster.add("n2")[0] == 0

@@ -132,7 +132,7 @@ _HINTS: dict[type[KubeError], str] = {
     UnauthorizedError: "see whether the client certificate in admin_kubeconfig has expired",
     WebhookError: "see whether the webhook's pods run, and its Service has endpoints",
     ServerFaultError: "the API server has an internal error; find the cause: scaler status",
-    EtcdFullError: "etcd is full and takes no writes; get the commands that free space: scaler status",
+    EtcdFullError: "scaler defrag",
 }
 
 
@@ -145,7 +145,7 @@ def from_response(action: str, code: int, body: str, *, from_kubelet: bool = Fal
     reason, details = status.get("reason", ""), status.get("details") or {}
     kind = _BY_STATUS.get(code, KubeError)
     if _ETCD_FULL in detail:
-        kind = EtcdFullError
+        kind, detail = EtcdFullError, f"etcd is full and takes no writes ({detail})"
     elif code >= HTTPStatus.INTERNAL_SERVER_ERROR:
         if any(sign in detail for sign in _NO_ETCD):
             # It is unknown whether a write was done, so this is no refusal.

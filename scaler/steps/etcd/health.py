@@ -10,6 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
+from scaler.model.etcd import NOSPACE
 from scaler.model.run_state import RunState
 from scaler.plan import quorum
 from scaler.steps.base import FixedDescription, NoUndo
@@ -111,7 +112,7 @@ def refuse_add(state: EtcdState, ours: Collection[int]) -> EtcdRefusal | None:
                 "etcd's default quota" if quota == QUOTA_BYTES else f"the quota of {member.called} ({quota >> 20} MiB)"
             )
             text = f"the database has {size >> 20} MiB, more than {MAX_FILL:.0%} of {whose}"
-            hint = "raise quota-backend-bytes, or compact and defragment it: etcdctl compact, etcdctl defrag"
+            hint = "scaler defrag; if that frees too little, raise quota-backend-bytes"
             return EtcdRefusal(Reason.UNHEALTHY, text, hint)
     return None
 
@@ -171,6 +172,8 @@ def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal |
     alarms = [alarm for alarm in state.alarms if alarm.member not in others]
     if alarms:
         raised = ", ".join(f"{alarm.called} of {by_id.get(alarm.member, alarm.member)}" for alarm in alarms)
+        if all(alarm.called == NOSPACE for alarm in alarms):
+            return EtcdRefusal(Reason.ALARM, f"etcd is full and takes no writes (alarm {raised})", "scaler defrag")
         return EtcdRefusal(Reason.ALARM, f"etcd has an alarm: {raised}")
     if state.leader is None:
         return EtcdRefusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")

@@ -192,7 +192,7 @@ def _must_have_room(state: EtcdState, learner: Member) -> None:
         raise StepError(
             f"{learner.called}: the database has {size >> 20} MiB, more than {health.MAX_FILL:.0%} of the learner's "
             f"quota of {quota >> 20} MiB",
-            hint="raise quota-backend-bytes on the members, or compact and defragment: etcdctl compact, etcdctl defrag",
+            hint="scaler defrag; if that frees too little, raise quota-backend-bytes on the members",
         )
 
 

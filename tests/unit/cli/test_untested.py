@@ -166,9 +166,10 @@ def test_the_refusal_of_a_job_names_its_setting(site: Site, monkeypatch: pytest.
 def test_a_full_etcd_is_named_whatever_it_refuses(site: Site, kind: str) -> None:
     refuse(site.kube, kind, NOSPACE)
     for options in ((), (OPTION,)):
-        hint = site.run(*ADD, *options)[1]["error"]["hint"]
-        assert hint == naming("etcd is full", "scaler status --cluster prod")
-        assert not re.search("verify_pods|untested", hint)
+        error = site.run(*ADD, *options)[1]["error"]
+        assert error["message"] == naming("etcd is full and takes no writes")
+        assert error["hint"].startswith("scaler defrag --cluster prod")
+        assert not re.search("verify_pods|untested", error["hint"])
 
 
 def test_a_refusal_after_the_join_keeps_the_node_cordoned_until_the_run_is_resumed(site: Site) -> None:

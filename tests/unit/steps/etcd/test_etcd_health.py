@@ -126,13 +126,17 @@ def test_a_lost_quorum_is_refused_with_the_arithmetic(etcd: FakeEtcd) -> None:
     assert "quorum is 2: no quorum, nothing can be changed" in refused(etcd).message
 
 
-@pytest.mark.parametrize(("number", "name"), [(1, "NOSPACE"), (2, "CORRUPT")])
-def test_an_alarm_is_refused_at_once_with_its_name_and_the_remedy(etcd: FakeEtcd, number: int, name: str) -> None:
+@pytest.mark.parametrize(
+    ("number", "name", "remedy"), [(1, "NOSPACE", "scaler defrag"), (2, "CORRUPT", "alarm disarm")]
+)
+def test_an_alarm_is_refused_at_once_with_its_name_and_the_remedy(
+    etcd: FakeEtcd, number: int, name: str, remedy: str
+) -> None:
     etcd.alarms = (Alarm(member=2, alarm=number),)
     clock = FakeClock()
     error = refused(etcd, clock)
-    assert f"etcd has an alarm: {name} of m2" in error.message
-    assert "etcdctl alarm disarm" in error.hint
+    assert f"{name} of m2" in error.message
+    assert remedy in error.hint
     assert clock.monotonic() == 0
 
 
