@@ -165,6 +165,17 @@ class SaveSnapshot(BaseAction):
     directory: AbsolutePath | None = None
 
 
+class Defrag(BaseAction):
+    """Defragment the members of etcd that need it, and free an etcd that is full."""
+
+    do: Literal["defrag"]
+
+    @property
+    def makes_run(self) -> bool:
+        """Whether its command needs confirmation: it does, although it changes no node."""
+        return True
+
+
 class Certs(BaseAction):
     """Fail if a certificate expires within ``warn_days``; before that, ``renew`` those within ``renew_days``."""
 
@@ -187,6 +198,6 @@ class Certs(BaseAction):
 
 
 Action = Annotated[
-    Scale | AddNode | RemoveNode | Reboot | Repair | VerifyNodes | ShowStatus | SaveSnapshot | Certs,
+    Scale | AddNode | RemoveNode | Reboot | Repair | VerifyNodes | ShowStatus | SaveSnapshot | Defrag | Certs,
     Field(discriminator="do"),
 ]

@@ -4,7 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.jobs.actions import AddNode, Certs, Reboot, RemoveNode, Repair, SaveSnapshot, Scale, ShowStatus, VerifyNodes
+from scaler.jobs.actions import (
+    AddNode,
+    Certs,
+    Defrag,
+    Reboot,
+    RemoveNode,
+    Repair,
+    SaveSnapshot,
+    Scale,
+    ShowStatus,
+    VerifyNodes,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -65,8 +76,8 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
             return ("snapshot", "--keep", str(action.keep), *place)
         case Certs():
             return ("certs", "renew", "--within", f"{action.renew_days}d") if action.renew else ("certs", "list")
-        case ShowStatus():
-            return ("status",)
+        case ShowStatus() | Defrag():
+            return (action.do,)
 
 
 def _named_options(action: Action) -> Iterator[str]:

@@ -9,7 +9,7 @@ from scaler.drivers import cni
 from scaler.gateways.kube import lease, resources
 from scaler.install import node_access
 from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
-from scaler.jobs.actions import VerifyNodes
+from scaler.jobs.actions import Defrag, VerifyNodes
 from scaler.model.inventory import Cluster
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
@@ -64,9 +64,12 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
         yield from _smoke_tests(cluster.settings.verify_pods.namespace or "")
     if isinstance(action, VerifyNodes):
         yield from _full_verification(cluster.settings.verify_pods.namespace or "")
+    if action.changes or isinstance(action, Defrag):
+        yield from _run()
     if not action.changes:
         return
-    yield from _change()
+    yield Grant("watch patch delete", "nodes")
+    yield Grant("get list", "pods")
     yield from _own_nodes(cluster) if isinstance(cluster, Cluster) else [Grant("get", "configmaps", namespace=_SYSTEM)]
     changes = (HOST_CHANGES if isinstance(cluster, Cluster) else POOL_CHANGES).values()
     steps = {step for change in changes if action.do in change.job_actions for step in change.all_steps}
@@ -99,13 +102,11 @@ def _full_verification(namespace: str) -> Iterator[Grant]:
     yield Grant("create get patch delete", "deployments statefulsets", "apps", namespace)
 
 
-def _change() -> Iterator[Grant]:
+def _run() -> Iterator[Grant]:
     yield Grant("create", "leases", "coordination.k8s.io", lease.NAMESPACE)
     yield Grant("update", "leases", "coordination.k8s.io", lease.NAMESPACE, (lease.NAME,))
     # Journals and bootstrap tokens: their names differ in each run.
     yield Grant("create get list update patch delete", "secrets", namespace=_SYSTEM)
-    yield Grant("watch patch delete", "nodes")
-    yield Grant("get list", "pods")
 
 
 def _drain() -> Iterator[Grant]:

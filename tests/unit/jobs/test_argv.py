@@ -57,6 +57,7 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
         "repair --timeout=60 --pool=web --after=300 --max-unhealthy=2 --cluster prod --yes --output json",
     ),
     "verify": ({"do": "verify", "hosts": ["n1"]}, "verify n1 --cluster prod --output json"),
+    "defrag": ({"do": "defrag"}, "defrag --cluster prod --yes --output json"),
     "status": ({"do": "status"}, "status --cluster prod --output json"),
     "certs": ({"do": "certs", "warn_days": 9}, "certs list --cluster prod --output json"),
     "snapshot": (

@@ -259,6 +259,12 @@ def test_jobs_that_change_nothing_can_only_read_and_no_secret() -> None:
     assert "secrets" not in {resource for rule in rules for resource in rule["resources"]}
 
 
+def test_a_job_that_defragments_writes_only_the_lease_and_its_journal() -> None:
+    rules = [rule for each in rbac.rules(examples.cluster(), [action(do="defrag")]).values() for rule in each]
+    written = {resource for rule in rules if set(rule["verbs"]) - {"get", "list"} for resource in rule["resources"]}
+    assert written == {"leases", "secrets"}
+
+
 def test_a_job_that_scales_has_no_wildcard_and_secrets_only_in_kube_system() -> None:
     rules = rbac.rules(examples.cluster(), [action(do="scale", workers=1)])
     assert "*" not in json.dumps(rules)
