@@ -546,6 +546,8 @@ class FakeControlPlane:
                 return SshResult(0, json.dumps(self._components(machine)), "")
             case [_, "-", "running.read"]:
                 return SshResult(0, json.dumps(self._running(machine)), "")
+            case [_, "-", "running.etcd_disk"] if member := self.etcd.at(f"https://{host.address}:2380"):
+                return SshResult(0, json.dumps({"path": "/var/lib/etcd", "free": member.disk_free}), "")
             case [_, "-", "https.send"]:
                 return self._https(machine, request_of(stdin))
             case [_, "-", "https.listen"]:

@@ -26,6 +26,11 @@ class FakeMember:
     applied: int = 100
     # As in its metrics.
     quota: int = 2 << 30
+    version: str = "3.4.23"
+    # Bytes beside the cluster's data: of old revisions, and of pages that a compaction has freed.
+    history: int = 0
+    unused: int = 0
+    disk_free: int = 100 << 30
 
     @property
     def listed(self) -> Member:
@@ -64,6 +69,7 @@ class FakeEtcd:
     deleted: list[str] = field(default_factory=list)
     keys: dict[str, str] = field(default_factory=dict)
     left_out: set[str] = field(default_factory=set)
+    defragmented: list[str] = field(default_factory=list)
 
     @classmethod
     def of(cls, *names: str) -> FakeEtcd:
@@ -176,6 +182,31 @@ class FakeEtcd:
         self.led_by, self.term = found.name, self.term + 1
         self._answer()
 
+    def compact(self, revision: int) -> None:
+        self._change()
+        if revision > self.revision:
+            raise EtcdError("etcdserver: mvcc: required revision is a future revision")
+        for member in self.all:
+            member.history, member.unused = 0, member.unused + member.history
+        self._answer()
+
+    def defragment(self, member: Member) -> None:
+        found = self._found(member)
+        if found.learner or not found.runs:
+            raise EtcdError("context deadline exceeded")
+        if found.disk_free < self.db_size + found.history:
+            raise EtcdError("no space left on device")
+        found.unused = 0
+        self.defragmented.append(found.name)
+        self._answer()
+
+    def disarm(self) -> None:
+        """Disarm one alarm after the other, as etcdctl does."""
+        while self.alarms:
+            self._change()
+            self.alarms = self.alarms[1:]
+            self._answer()
+
     def delete(self, key: str) -> None:
         self._change()
         self.deleted.append(key)
@@ -243,8 +274,9 @@ class FakeEtcd:
         header = Header(member_id=member.id, revision=self.revision, raft_term=self.term)
         return MemberStatus(
             header=header,
-            version="3.4.23",
-            dbSize=self.db_size,
+            version=member.version,
+            dbSize=self.db_size + member.history + member.unused,
+            dbSizeInUse=self.db_size + member.history,
             leader=leader,
             raftIndex=self.index,
             raftAppliedIndex=member.applied,

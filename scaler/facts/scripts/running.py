@@ -2,6 +2,8 @@
 
 import base64
 import contextlib
+import glob
+import os
 import re
 import socket
 import ssl
@@ -18,6 +20,7 @@ from scaler.facts.scripts.common import (
     components,
     flag,
     last,
+    link,
     output,
     pods,
     processes,
@@ -101,6 +104,24 @@ def kubeconfig(argv: List[str]) -> Optional[List[str]]:
     path = (KUBECONFIG.findall(small_text(flag(argv, "config"))) or [flag(argv, "kubeconfig")])[0]
     servers = SERVER.findall(small_text(path))
     return [path, servers[0]] if servers else None
+
+
+def etcd_disk() -> Json:
+    """Return the free space beside etcd's database; of several processes, the least.
+
+    The database is found among the open files, which works with any configuration and in a container.
+    """
+    found = []
+    for process in processes(["etcd"]):
+        for descriptor in glob.glob(process.path + "/fd/*"):
+            path = link(descriptor)
+            if path.endswith("/member/snap/db"):
+                stat = os.statvfs(descriptor)
+                found.append((stat.f_bavail * stat.f_frsize, os.path.dirname(path)))
+    if not found:
+        raise SystemExit("no process called etcd has a database open")
+    free, path = min(found)
+    return {"path": path, "free": free}
 
 
 def commands() -> Json:

@@ -39,7 +39,10 @@ def must_allow(state: EtcdState, members: Sequence[Member] = ()) -> None:
 
     One or two voting members have no quorum without one of them anyway, and a full etcd has no writes to lose.
     """
-    voters, hint = state.voting_members, "start the members that are down; see the state of each member: scaler status"
+    voters, hint = (
+        state.voting_members,
+        "bring back the members that are down; see the state of each member: scaler status",
+    )
     if lost := quorum.why_lost(health.quorum_members(state, ())):
         raise GuardError(f"cannot defragment etcd: {lost}", hint=hint)
     if other := sorted({alarm.called for alarm in state.alarms} - {NOSPACE}):
@@ -57,7 +60,7 @@ def must_allow(state: EtcdState, members: Sequence[Member] = ()) -> None:
 
 def must_have_room(ssh: Ssh, host: Host, used_bytes: int) -> None:
     """Raise PreflightError if the disk of the member on ``host`` has no room for a copy of its data."""
-    disk = host_script.read(ssh, host, "etcd.disk", {}, _Disk, failed="the free space of etcd's disk cannot be read")
+    disk = host_script.read(ssh, host, "running.etcd_disk", {}, _Disk, failed="etcd's free disk space cannot be read")
     if disk.free < (needed := used_bytes + SPARE_BYTES):
         raise PreflightError(
             f"{host.name}: {disk.path} has {disk.free >> 20} MiB free, "

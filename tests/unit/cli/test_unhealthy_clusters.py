@@ -30,6 +30,7 @@ from scaler.cli.output.progress import ProgressPrinter
 from scaler.errors import PartialError, StepError
 from scaler.gateways.kube import resources
 from scaler.gateways.local import scaler_process
+from scaler.model.etcd import Alarm
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.kubelets import serving_spec
@@ -78,6 +79,8 @@ remove-loadbalancer lb1              |                    | lbs=lb2       | ok  
 remove-loadbalancer lb1 --dead       | lost lb1           | lbs=lb2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 set-endpoint --address 10.0.0.2:6443 |                    | moved=w2      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 snapshot                             |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+defrag                               | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok
+defrag                               | filled m2          | alarms=0      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 certs renew w2                       | expiring w2        | renewed=w2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 certs renew m2                       | expiring m2        | renewed=m2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 certs renew                          | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok
@@ -85,6 +88,7 @@ certs approve                        | requesting w2      | approved=w2   | ok  
 runs resume RUN                      | joining w4         | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 runs rollback RUN                    | joining w4         | -w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 job run backup                       |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
+job run defrag                       | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok
 job run grow                         |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
 job run renew                        | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok
 job run repair                       | hung w2            | rebooted=w2   | then replace-node                  | ok            | ok       | ok          | ok              | ok            | ok
@@ -118,6 +122,7 @@ WITHOUT_A_ROW = {
 JOBS = """
 jobs:
   backup: {schedule: daily, action: {do: snapshot}}
+  defrag: {schedule: daily, action: {do: defrag}}
   grow: {schedule: daily, action: {do: scale, pool: web, to: 4}}
   renew: {schedule: daily, action: {do: certs, renew: true}}
   reboot-m2: {schedule: daily, action: {do: reboot, hosts: [m2]}}
@@ -273,6 +278,10 @@ def give_reason(cluster: WholeCluster, given: str) -> None:
             cluster.reboots.sick |= {name} if how == "broken" else set()
         case ["expiring", name]:
             cluster.end_in(7, [name])
+        case ["fragmented" | "filled" as how, name]:
+            (member,) = (each for each in cluster.etcd.all if each.name == name)
+            member.version, member.unused = "3.6.5", 1 << 30
+            cluster.etcd.alarms = (Alarm(memberID=member.id, alarm=1),) if how == "filled" else ()
         case ["requesting", name]:
             cluster.kube.submit(name, **serving_spec(name, cluster.host(name).address))
 
@@ -302,6 +311,8 @@ def has_effect(cluster: WholeCluster, effect: str) -> bool:
     found = {
         "workers": {str(len(cluster.groups()["workers"]))},
         "snapshots": {str(len(cluster.etcd.snapshots))},
+        "defragged": set(cluster.etcd.defragmented),
+        "alarms": {str(len(cluster.etcd.alarms))},
         "prefetched": cluster.prefetched,
         "rebooted": set(cluster.reboots.log),
         "renewed": cluster.services.keys() - expiring,

@@ -177,6 +177,10 @@ class Shells:
         del verb, endpoints
         return SshResult(0, json.dumps(self.alarms), "")
 
+    def _compact(self, verb: list[str], endpoints: list[str]) -> SshResult:
+        del verb, endpoints
+        return SshResult(int(bool(self.refuses)), "", self.refuses)
+
     def _snapshot(self, verb: list[str], endpoints: list[str]) -> SshResult:
         assert endpoints == ["https://127.0.0.1:2379"]
         self.files[verb[1]] = self.saves
@@ -200,6 +204,14 @@ def shells() -> Shells:
 @pytest.fixture
 def etcd(shells: Shells) -> Etcdctl:
     return Etcdctl(shells, (host("m1", 4), host("m2", 5)), "/opt/bin", "3.4.23")
+
+
+def test_a_compaction_can_be_repeated(etcd: Etcdctl, shells: Shells) -> None:
+    shells.refuses = "Error: etcdserver: mvcc: required revision has been compacted\n"
+    etcd.compact(7)
+    shells.refuses = "Error: context deadline exceeded\n"
+    with pytest.raises(EtcdError, match="600 s"):
+        etcd.compact(7)
 
 
 def test_members_have_their_exact_ids(etcd: Etcdctl) -> None:
