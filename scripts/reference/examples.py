@@ -8,6 +8,7 @@ from scaler.cloud import recipes as pools
 from scaler.cloud.replace import recipe as replace
 from scaler.cloud.replace.rounds import Round
 from scaler.model.certificates import DueCertificate, Renewal
+from scaler.model.etcd import Database
 from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.plan.drain.forecast import Forecast
@@ -19,6 +20,7 @@ from scaler.plan.recipes import (
     add_etcd,
     add_master,
     add_node,
+    defrag,
     init,
     load_balancers,
     prefetch,
@@ -52,6 +54,7 @@ def host_plans() -> dict[str, Plan]:
     with_vip = large.model_copy(update={"settings": settings(vip="192.0.2.10"), "loadbalancers": _hosts("m1 m2")})
     lost, new = _remove_masters(large, "m2", dead=True), _add_masters(large, "m4")
     due = DueCertificate(host="m1", what="", kind="leaf", fingerprint="", ends=datetime.fromtimestamp(0, UTC))
+    databases = [Database(member=name, leader=name == "m1", version="3.6.5") for name in ("m1", "m2", "m3")]
     return {
         "init": init.plan(small),
         "add-node w2 w3": add_node.plan(small, state(), _hosts("w2 w3")),
@@ -69,6 +72,8 @@ def host_plans() -> dict[str, Plan]:
         "add-loadbalancer m3": load_balancers.addition(with_vip, _hosts("m3")),
         "remove-loadbalancer m2": load_balancers.removal(with_vip, _hosts("m2"), dead=False, sets_peers=True),
         "reboot w1 m2 --run COMMAND": _reboot(large, "w1 m2"),
+        "defrag": defrag.plan(large, databases, full=False),
+        "defrag, with the alarm NOSPACE": defrag.plan(large, databases, full=True),
         "certs renew m1 m2 w1 w2 w3": renew_certificates.plan(
             large, _hosts("m1 m2 w1 w2 w3"), Renewal(due=(due,)), here=True
         ),
