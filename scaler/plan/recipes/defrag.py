@@ -51,10 +51,12 @@ def plan(cluster: Cluster, databases: Sequence[Database], *, full: bool, warning
     """Return the plan for the ``databases`` that are not skipped; ``full`` is whether etcd has the alarm NOSPACE."""
     chosen = sorted((each for each in databases if not each.skipped), key=lambda each: (each.leader, each.member))
     names, hosts = [each.member for each in chosen], {host.name: host for host in cluster.etcd}
+    snapshot = any(map(why_unsafe, chosen))
+    # The steps for the whole cluster need a host, too.
     steps = (
-        *together(names, *only_if(any(map(why_unsafe, chosen)), "etcd_snapshot"), *only_if(full, "etcd_compacted")),
+        *together(names[:1], *only_if(snapshot, "etcd_snapshot"), *only_if(full, "etcd_compacted")),
         *(spec for name in names for spec in together([name], "member_defragmented")),
-        *together(names, *only_if(full, "alarm_disarmed", "lease_taken")),
+        *together(names[-1:], *only_if(full, "alarm_disarmed", "lease_taken")),
     )
     return Plan(
         change=CHANGE,
