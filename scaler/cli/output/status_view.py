@@ -12,6 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from scaler.cli.output.hints import for_cluster
+from scaler.model.status import MemberState
 from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.health import FULL, URGENT, WARN, Problem, group_by_cause
 from scaler.plan.quorum import quorum
@@ -134,7 +135,10 @@ def _control_plane(status: Status) -> tuple[str, _Grid]:
     voting = status.etcd.voting_members
     silent = all(m.no_answer for m in status.masters if m.ready is None)
     title = f"masters {_count([m.ready for m in status.masters], 'ready', 'no answer' if silent else 'unknown')}; "
-    title += f"etcd {_count([m.healthy for m in voting], 'voting members healthy')}, quorum {quorum(len(voting))}"
+    # While etcd is full, every member reports itself as unhealthy.
+    read_only = {m.name for m in voting if status.etcd.is_full and m.state is MemberState.HAS_LEADER}
+    states, word = [m.name in read_only or m.healthy for m in voting], "read-only" if read_only else "healthy"
+    title += f"etcd {_count(states, f'voting members {word}')}, quorum {quorum(len(voting))}"
     title += f", leader {status.etcd.leader}" if status.etcd.leader else ", no leader known"
     table = _Grid(
         "host",
@@ -150,9 +154,9 @@ def _control_plane(status: Status) -> tuple[str, _Grid]:
     members = {member.name: member for member in status.etcd.members}
     named = {member.url: member.name for member in status.etcd.members}
     for master in status.masters:
-        table.add_row(master.name, *_master(master, named), *_member(members.pop(master.name, None)))
+        table.add_row(master.name, *_master(master, named), *_member(members.pop(master.name, None), read_only))
     for name, member in members.items():
-        table.add_row(name, "", "", *_member(member))
+        table.add_row(name, "", "", *_member(member, read_only))
     return title, table
 
 
@@ -175,10 +179,12 @@ def _master(master: MasterSnapshot, named: dict[str, str]) -> tuple[Text, str]:
     return state, listed
 
 
-def _member(member: MemberSnapshot | None) -> tuple[Text | str, ...]:
+def _member(member: MemberSnapshot | None, read_only: set[str]) -> tuple[Text | str, ...]:
     if member is None:
         return ()
     state = {True: Text("healthy", GOOD), False: Text("not healthy", BAD), None: Text("unknown", DOUBT)}[member.healthy]
+    if member.name in read_only:
+        state = Text("read-only", BAD)
     for word in ("leader" if member.leader else "", "learner" if member.learner else "", *member.alarms):
         if word:
             state.append(f", {word}", BAD if word in member.alarms else "bold")

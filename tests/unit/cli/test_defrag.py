@@ -12,7 +12,7 @@ from scaler.engine import history
 from scaler.gateways.etcd import EtcdError
 from scaler.model.etcd import Alarm
 from scaler.plan.etcd_versions import needed_to_defragment
-from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.control_plane import ETCD, FakeControlPlane
 from tests.fakes.controllers import PowerCutError
 from tests.messages import naming
 from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
@@ -168,6 +168,14 @@ def test_refuses_a_disk_without_room_for_the_copy(build: Build, code: int, *, fu
     refused = defrag()
     assert (refused["exit_code"], refused["error"]["message"]) == (code, naming("m2", "120 MiB", "164 MiB"))
     assert plane.etcd.defragmented == []
+
+
+def test_status_shows_the_members_of_a_full_etcd_as_read_only(build: Build) -> None:
+    plane = build(full=True)
+    plane.sick |= {(name, ETCD) for name in plane.etcd.voters}
+    output = invoke_cli("status").stdout
+    assert (output, output) == (naming("3 of 3", "read-only"), naming("next", "scaler defrag"))
+    assert "not healthy" not in output
 
 
 def test_frees_a_full_etcd_and_takes_the_lease_last(build: Build) -> None:

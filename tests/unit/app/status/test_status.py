@@ -262,7 +262,7 @@ def test_advises_defrag_for_a_database_near_its_quota(plane: FakeControlPlane) -
 def test_a_full_etcd_is_one_problem(plane: FakeControlPlane) -> None:
     plane.etcd.alarms = (Alarm.model_validate({"memberID": 2, "alarm": 1}),)
     plane.etcd.db_size = 2 << 30
-    plane.sick |= {(name, "etcd") for name in ("m1", "m2", "m3")}
+    plane.sick |= {(name, ETCD) for name in ("m1", "m2", "m3")}
     (found,) = (each for each in problems(collect(plane)) if "etcd" in each.message)
     assert (found.message, found.next) == (naming("etcd is full", "m2", "NOSPACE"), "scaler defrag")
 
