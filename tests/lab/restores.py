@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.kube import resources
+from scaler.gateways.local.files import sha256
+from scaler.gateways.local.places import cache_dir
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import within
@@ -25,8 +27,8 @@ VIP_ON_MASTERS = ("--vip", "--loadbalancers", "0")
 
 @contextmanager
 def own_cluster(state: Path, *up: str, grow: tuple[str, ...] = ("add-master", "m2", "m3")) -> Iterator[MovingCluster]:
-    """Create a cluster with the worker n1, and grow its control plane; m4 and n2 are on standby."""
-    with running_cluster(NAME, state, keep=keep_labs(), up=("--masters", "4", "--workers", "2", *up)) as cluster:
+    """Create a cluster with the worker n1, and grow its control plane; n2 and n3 are on standby."""
+    with running_cluster(NAME, state, keep=keep_labs(), up=("--masters", "3", "--workers", "3", *up)) as cluster:
         found = MovingCluster(cluster.where, cluster.where.inventory, cluster.environment)
         found.does("add-node", "n1", "--yes")
         found.does(*grow, "--yes")
@@ -38,6 +40,9 @@ def kubeasz_cluster(home: Path, *up: str) -> Iterator[MovingCluster]:
     """Adopt three masters and the worker n1. No member has etcdutl, and the lab's store has it."""
     with foreign.adopted(LabLayout.kubeasz, home, ["--masters", "3", "--workers", "2", *up], []) as found:
         found.move_registry("n1")
+        for path in (cache_dir() / "store").glob("etcd/*/*/etcdutl"):
+            with (home / "prod" / "binaries.sha256").open("a") as manifest:
+                manifest.write(f"{sha256(path)}  {path.relative_to(cache_dir() / 'store')}\n")
         yield MovingCluster(Lab(foreign.NAME), home / "prod", found.environment)
 
 

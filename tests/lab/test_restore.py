@@ -32,7 +32,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MovingCluster]
         yield found
 
 
-def lead_with_m3(cluster: MovingCluster, *, lost: str) -> None:
+def lead_with_m1(cluster: MovingCluster, *, lost: str) -> None:
     """Let m1 lead, and take ``lost`` away: from now on, the survivor m3 has each write that is acknowledged."""
     members = json.loads(cluster.hosts["m1"].exec([*ETCDCTL, "member", "list", "-w", "json"]).out)["members"]
     urls, (first,) = ",".join(m["clientURLs"][0] for m in members), (m for m in members if m["name"] == "m1")
@@ -42,7 +42,7 @@ def lead_with_m3(cluster: MovingCluster, *, lost: str) -> None:
 
 def test_a_restarted_survivor_has_every_acknowledged_write(cluster: MovingCluster) -> None:
     old = restores.databases(cluster, "m3")
-    lead_with_m3(cluster, lost="m2")
+    lead_with_m1(cluster, lost="m2")
     with writing(cluster.where, "restore", pace=FULL) as written:
         begun = restores.revision(cluster)
         assert within(60, lambda: restores.revision(cluster) > begun + 200, every=0.5)
@@ -93,7 +93,7 @@ def test_reinstalled_hosts_join_at_their_old_addresses(cluster: MovingCluster) -
         cluster.hosts[name].reset()
         cluster.hosts[name].power_on()
         entry = f"        {name}:\n          ansible_host: {cluster.hosts[name].address}\n"
-        path.write_text(path.read_text().replace("        m4:", f"{entry}        m4:"))
+        path.write_text(path.read_text().replace("        n2:", f"{entry}        n2:"))
     cluster.does("add-master", "m1", "m2", "--yes")
     assert "returned" not in restores.must_be_healthy(cluster)
     assert "2379" not in cluster.hosts["m3"].exec(["iptables", "-S", "INPUT"]).out
@@ -108,8 +108,8 @@ def test_workers_return_to_a_master_that_is_rebuilt_on_standby(cluster: MovingCl
     refused = cluster.envelope("restore", "--dead=m1,m2,m3", "--yes")
     assert (refused["exit_code"], refused["error"]["hint"]) == (4, naming(snapshot))
     done = cluster.does("restore", "--dead=m1,m2,m3", f"--snapshot={snapshot}", "--yes")
-    assert (done["added"], cluster.holders(cluster.vip)) == (["m4"], ["m4"])
+    assert (done["added"], cluster.holders(cluster.vip)) == (["n2"], ["n2"])
     assert cluster.kubectl("get", "secret", "kept", "--output=jsonpath={.data.key}") == "dmFsdWU="
-    cluster.must_renew_leases("n1", "m4")
-    assert {node["name"] for node in restores.must_be_healthy(cluster)["nodes"]} == {"m4", "n1"}
-    assert len(cluster.does("add-node", "n2", "--yes")["added"]) == 1
+    cluster.must_renew_leases("n1", "n2")
+    assert {node["name"] for node in restores.must_be_healthy(cluster)["nodes"]} == {"n2", "n1"}
+    assert len(cluster.does("add-node", "n3", "--yes")["added"]) == 1

@@ -75,7 +75,7 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
     if (two_voters := outcome.measures.get("two_voters_seconds")) is not None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {two_voters:.1f} s")
-    for name, paths in outcome.measures.get("old_data", {}).items():
+    for name, paths in sorted(outcome.measures.get("old_data", {}).items()):
         paragraph(out(), f"note: {name} keeps etcd's old data in {' and '.join(paths)}", "")
     if "sets" in outcome.measures:
         _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
