@@ -69,7 +69,8 @@ class WriteRebuiltHosts(FixedDescription, NoUndo):
             if new:
                 digest = move_hosts(cluster, new, group, write=True)
                 listed = (*without(getattr(cluster, group), names), *new)
-                context.cluster = cluster.model_copy(update={"hosts_digest": digest, group: listed})
+                standby = tuple(without(cluster.standby, names))
+                context.cluster = cluster.model_copy(update={"hosts_digest": digest, group: listed, "standby": standby})
         return {}
 
 
