@@ -335,7 +335,7 @@ def _control_plane_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Seque
     staying = [master.name for master in cluster.masters if master.name not in leaving]
     balancers = [each.name for each in driver.balancers(cluster) if each.name not in {*plan.dead, *plan.skipped}]
     restarts = len(plan.batches("restarts-api-servers"))
-    if plan.batches("sets-backends") and not _adds_etcd(plan):
+    if plan.batches("sets-backends") and (plan.restore or not _adds_etcd(plan)):
         files = ", ".join(plan.balancer_files) or driver.configuration
         change = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
         yield balancers, change
