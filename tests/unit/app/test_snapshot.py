@@ -5,8 +5,10 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.app import snapshot
-from scaler.errors import StepError
+from scaler.errors import IntegrityError, StepError
+from scaler.facts import snapshots
 from scaler.model.etcd import SnapshotStatus
+from tests.fakes import etcd_files
 from tests.fakes.context import hosts
 from tests.fakes.session import FakeSession, session
 
@@ -39,7 +41,7 @@ def test_the_newest_are_kept_and_those_of_changes_are_not_counted(live: FakeSess
     place.mkdir()
     (place / "etcd-20200101-000000-aaaa-m1.db").write_text("")
     paths = [take(live, place, keep=2).path for _ in range(4)]
-    assert sorted(place.glob("snapshot-*")) == paths[2:]
+    assert sorted(place.glob("snapshot-*.db")) == paths[2:]
     assert len(list(place.glob("etcd-*"))) == 1
 
 
@@ -56,7 +58,7 @@ def test_a_snapshot_older_than_etcd_is_deleted_and_the_others_are_kept(
     monkeypatch.setattr(live.fakes.etcd, "snapshot", stale)
     with pytest.raises(StepError, match="etcd was at"):
         take(live, place, keep=1)
-    assert list(place.iterdir()) == [good.path]
+    assert sorted(place.iterdir()) == [good.path, snapshots.record_path(good.path)]
 
 
 def test_snapshots_of_another_cluster_in_the_same_directory_stay(live: FakeSession, tmp_path: Path) -> None:
@@ -65,4 +67,45 @@ def test_snapshots_of_another_cluster_in_the_same_directory_stay(live: FakeSessi
     other = place / f"snapshot-{live.name}-eu-20300101-000000-aaaa.db"
     other.write_text("")
     paths = [take(live, place, keep=1).path for _ in range(2)]
-    assert sorted(place.iterdir()) == sorted([paths[1], other])
+    assert sorted(place.glob("*.db")) == sorted([paths[1], other])
+
+
+def serve(live: FakeSession, monkeypatch: pytest.MonkeyPatch, uid: str) -> None:
+    """Let etcd have the cluster with this kube-system, or nothing."""
+
+    def save(target: Path) -> SnapshotStatus:
+        revision, writes = live.fakes.etcd.revision, etcd_files.cluster_keys(uid) if uid else []
+        target.write_bytes(etcd_files.snapshot(etcd_files.database(writes, revision)))
+        return SnapshotStatus(hash=1, revision=revision)
+
+    monkeypatch.setattr(live.fakes.etcd, "snapshot", save)
+
+
+def test_the_record_describes_the_snapshot_and_is_optional(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
+    serve(live, monkeypatch, "uid-1")
+    path = take(live).path
+    record = snapshots.verify(path).record
+    assert record
+    assert (record.cluster, record.uid, record.revision, record.taken) == ("prod", "uid-1", 50, live.clock.now())
+    whole = path.read_bytes()
+    path.write_bytes(whole[:-32])
+    with pytest.raises(IntegrityError):
+        snapshots.verify(path)
+    snapshots.record_path(path).write_text("{")
+    assert snapshots.verify(path)[3:] == (None, False)
+    path.write_bytes(whole)
+    assert snapshots.verify(path)[3:] == (None, True)
+
+
+@pytest.mark.parametrize("uid", ["", "uid-2"])
+def test_the_snapshots_of_an_emptied_etcd_replace_no_good_ones(
+    live: FakeSession, monkeypatch: pytest.MonkeyPatch, uid: str
+) -> None:
+    serve(live, monkeypatch, "uid-1")
+    good = [take(live, keep=2).path for _ in range(2)]
+    snapshots.record_path(good[0]).unlink()
+    serve(live, monkeypatch, uid)
+    later = [take(live, keep=2) for _ in range(3)]
+    assert (later[-1].of_other_data, later[-1].removed) == (tuple(good), (later[0].path,))
+    assert all(path.exists() for path in good)
+    assert not snapshots.record_path(later[0].path).exists()

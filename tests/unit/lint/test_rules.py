@@ -346,3 +346,19 @@ def test_an_unknown_variable_or_file_option_is_not_fatal_for_etcd() -> None:
 def test_every_family_of_rules_has_a_name_of_its_own() -> None:
     names = [check.name for check in rules.checks()]
     assert len(names) == len(set(names)) > 8
+
+
+@pytest.mark.parametrize(
+    ("members", "state", "machine", "lines"),
+    [
+        ("m1=u", "new", HOST, [3]),
+        ("m1=u", "existing", HOST, []),
+        ("m1=u,m2=v", "new", HOST, []),
+        ("m1=u", "new", None, []),
+    ],
+)
+def test_an_installed_member_that_would_found_a_cluster_alone_is_found(
+    members: str, state: str, machine: HostProperties | None, lines: list[int]
+) -> None:
+    text = unit("etcd", f"--initial-cluster-state={state}", f"--initial-cluster={members}")
+    assert [each.line for each in lint("etcd", text, "3.5.21", machine=machine) if each.check == "bootstrap"] == lines

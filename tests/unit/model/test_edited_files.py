@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, seed, settings
 
 from scaler.model.backend_lines import backends
-from scaler.model.edited_files import difference, etcd_servers, keep_edits, peers
+from scaler.model.edited_files import difference, etcd_servers, keep_edits, peers, with_priority_for
 from tests.unit.model.configurations import Configuration, configurations, some_masters
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "1.20"
@@ -118,3 +118,12 @@ def test_the_difference_has_no_secret(line: str) -> None:
     shown = difference(f"listen shop\n{line}\n", "", "old", "new")
     assert "-listen shop" in shown
     assert "hunter2" not in shown
+
+
+def test_only_the_priority_of_the_instance_with_the_vip_changes() -> None:
+    instance = "vrrp_instance {} {{\n  # priority 1\n  priority {}\n  virtual_ipaddress {{\n    {}\n  }}\n}}\n".format
+    others = instance("web", 90, "10.0.0.100/24") + instance("old", 80, "# 10.0.0.10")
+    text = others + instance("api", 100, "10.0.0.10/24 dev eth0")
+    assert with_priority_for(text, "10.0.0.10", 254) == text.replace("priority 100", "priority 254")
+    assert with_priority_for(text.replace("\n", "\r\n"), "10.0.0.10", 100) == text.replace("\n", "\r\n")
+    assert with_priority_for(others, "10.0.0.10", 254) is None

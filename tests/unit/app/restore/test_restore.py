@@ -1,0 +1,224 @@
+"""scaler restore, on fake hosts with real data directories."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.engine import lock
+from scaler.gateways.inventory import fenced
+from scaler.gateways.kube import journals, lease
+from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD
+from tests.fakes.restore import FIRST_CLUSTER, RestorableCluster
+from tests.messages import naming
+from tests.unit.cli.test_add_master import invoke_cli, run_json
+
+if TYPE_CHECKING:
+    from tests.unit.app.restore.conftest import Build
+
+ON_MASTERS = {"on_masters": True}
+
+
+def run(*argv: object, code: int = 0) -> dict[str, Any]:
+    """Run a command, and return its error, or else its data."""
+    result = run_json(*map(str, argv), "--yes")
+    assert result["exit_code"] == code, json.dumps(result.get("error"))
+    return dict(result["error"] if code else result["data"])
+
+
+def unfinished() -> list[Any]:
+    return list(run_json("runs", "list", "--unfinished")["data"]["runs"])
+
+
+def save(cluster: RestorableCluster) -> str:
+    return str(cluster.save(cluster.directory / "snapshot.db"))
+
+
+def hold_lease(cluster: RestorableCluster) -> None:
+    """Let a run of another machine hold the Lease."""
+    now = cluster.fakes.clock.now()
+    holder = lock.this_process("add-node w9", now, "20260301-010000-aaaa").model_copy(update={"host": "laptop"})
+    lease.write(cluster.kube, holder, 60, now, lease.read(cluster.kube).version)
+
+
+def assert_serves(cluster: RestorableCluster, masters: list[str], members: list[str] | None = None) -> None:
+    members, groups = members or masters, cluster.groups()
+    assert (cluster.harm, unfinished(), lease.inspect(cluster.kube)) == ([], [], None)
+    assert (groups["masters"], groups["etcd"]) == (masters, members)
+    assert [(each.name, each.runs) for each in cluster.etcd.all] == [(name, True) for name in members]
+    assert cluster.lists() == {name: sorted(cluster.host(each).address for each in members) for name in masters}
+    assert all(cluster.machines[name].units >= set(CONTROLLERS) for name in masters)
+    assert not cluster.off & {*cluster.kube.of("Node"), *groups["loadbalancers"]}
+    assert {tuple(cluster.balancers[name].servers) for name in groups["loadbalancers"]} == {tuple(masters)}
+    assert not list(cluster.directory.glob("hosts/*/etcd/*/*.db"))
+
+
+def test_members_that_have_their_data_are_only_started(build: Build) -> None:
+    cluster = build()
+    cluster.stop("m2", "m3")
+    cluster.stop("m2", unit=APISERVER)
+    assert run("restore")["plan"]["restore"]["way"] == "start"
+    assert_serves(cluster, ["m1", "m2", "m3"])
+    assert (cluster.cluster_id, cluster.old_data("m1"), cluster.fences) == (FIRST_CLUSTER, [], {})
+
+
+def test_a_start_leaves_a_lost_member_and_one_without_data_to_their_commands(build: Build) -> None:
+    cluster = build(masters=5)
+    cluster.power_off("m5")
+    cluster.stop("m3", "m4")
+    shutil.rmtree(cluster.data("m4"))
+    later = run("restore", "--dead", "m5")["later"]
+    assert [each.name for each in cluster.etcd.all if each.runs] == ["m1", "m2", "m3"]
+    assert (later["m4"], later["m5"]) == (naming("remove-master m4"), naming("remove-master m5", "--dead"))
+    assert (cluster.harm, unfinished()) == ([], [])
+
+
+@pytest.mark.parametrize("version", ["3.4.13", "3.6.4"])
+def test_the_survivor_continues_with_its_writes_at_a_higher_revision(build: Build, version: str) -> None:
+    cluster = build(**ON_MASTERS)
+    cluster.version = version
+    cluster.write("acknowledged")
+    cluster.power_off("m1", "m2")
+    data = run("restore", "--dead", "m1,m2")
+    assert_serves(cluster, ["m3"])
+    assert "acknowledged" in cluster.kube.of("Namespace")
+    assert cluster.etcd.revision > 10**9
+    assert (data["removed"], data["added"], cluster.old_data("m3")) == (["m1", "m2"], [], [FIRST_CLUSTER])
+    assert fenced.read(cluster.context.cluster) == {"10.0.0.1": "m1", "10.0.0.2": "m2"}
+    assert (cluster.lb_hosts.vrrp["m3"].priority, cluster.etcd_conf["m3"]) == (254, naming("existing"))
+    assert (data["later"]["m1"], data["later"]["etcd"]) == (naming("reinstall"), naming("add-master"))
+
+
+def test_the_survivor_with_the_newest_log_is_the_source(build: Build) -> None:
+    cluster = build(masters=5)
+    cluster.stop("m1")
+    cluster.write("not-on-m1")
+    cluster.power_off("m3", "m4", "m5")
+    assert run("restore", "--dead", "m3,m4,m5")["plan"]["restore"]["source"] == "m2"
+    assert_serves(cluster, ["m1", "m2"])
+    assert "not-on-m1" in cluster.kube.of("Namespace")
+
+
+def test_an_emptied_first_member_gets_the_data_of_the_others(build: Build) -> None:
+    cluster = build()
+    cluster.write("shop")
+    cluster.stop("m2", "m3")
+    cluster.empty("m1")
+    assert run("restore")["plan"]["restore"]["source"] == "m2"
+    assert_serves(cluster, ["m1", "m2", "m3"])
+    assert "shop" in cluster.kube.of("Namespace")
+
+
+def test_an_external_etcd_continues_from_its_survivor(build: Build) -> None:
+    cluster = build(masters=2, etcd=3)
+    cluster.power_off("e1", "e3")
+    assert run("restore", "--dead", "e1,e3")["later"]["etcd"] == naming("add-etcd")
+    assert_serves(cluster, ["m1", "m2"], ["e2"])
+
+
+@pytest.mark.parametrize("members", [[], ["e1", "e2", "e3"]])
+def test_a_snapshot_returns_deleted_objects_and_the_differences_are_listed(build: Build, members: list[str]) -> None:
+    cluster = build(etcd=len(members), workers=2)
+    w2 = cluster.kube.objects.pop(("Node", "", "w2"))
+    cluster.kube.add_node("w9")
+    cluster.write("shop")
+    snapshot = save(cluster)
+    del cluster.kube.objects["Namespace", "", "shop"], cluster.kube.objects["Node", "", "w9"]
+    cluster.kube.objects["Node", "", "w2"] = w2
+    cluster.write("newer")
+    before, plan = cluster.state(), invoke_cli("restore", "--snapshot", snapshot, "--plan")
+    assert (plan.exit_code, cluster.state()) == (0, before)
+    assert [plan.stdout] * 2 == [naming("lost", "newer"), naming("return", "shop")]
+    later = run("restore", "--snapshot", snapshot)["later"]
+    assert_serves(cluster, ["m1", "m2", "m3"], members)
+    assert {"shop", "newer"} & set(cluster.kube.of("Namespace")) == {"shop"}
+    assert later == {"w2": naming("add-node w2"), "w9": naming("delete node w9")}
+
+
+def test_a_second_restore_keeps_the_old_data_of_both(build: Build) -> None:
+    cluster = build(masters=1)
+    snapshot, revisions = save(cluster), []
+    for _ in range(2):
+        run("restore", "--snapshot", snapshot)
+        revisions.append(cluster.etcd.revision)
+        cluster.fakes.clock.sleep(60)
+    assert (len(set(cluster.old_data("m1"))), revisions[0] < revisions[1]) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("shape", "dead", "masters", "members"),
+    [
+        ({}, "m1,m2,m3", ["m4"], []),
+        (ON_MASTERS, "m1,m2,m3", ["m4"], []),
+        ({"masters": 1, "etcd": 1}, "m1,e1", ["m4"], ["e4"]),
+        ({"masters": 1, "etcd": 1, "vip": False}, "e1", ["m1"], ["m4"]),
+        ({"masters": 1, "etcd": 1}, "m1", ["m4"], ["e1"]),
+    ],
+)
+def test_a_lost_control_plane_is_rebuilt_on_standby(
+    build: Build, shape: dict[str, Any], dead: str, masters: list[str], members: list[str]
+) -> None:
+    cluster = build("m4", "e4", **shape)
+    cluster.write("shop")
+    snapshot = [] if dead == "m1" else ["--snapshot", save(cluster)]
+    cluster.power_off(*dead.split(","))
+    data = run("restore", "--dead", dead, *snapshot)
+    assert_serves(cluster, masters, members)
+    assert set(data["added"]) == {"m4", "e4"} - set(cluster.groups()["standby"]) == {*masters, *members} - {"m1", "e1"}
+    assert "shop" in cluster.kube.of("Namespace")
+    assert set(masters) <= set(cluster.kube.of("Node"))
+    assert cluster.holder == ("m4" if shape == ON_MASTERS else "lb1")
+
+
+@pytest.mark.parametrize("program", ["etcd", "etcdutl"])
+def test_data_that_fails_its_test_stops_nothing(build: Build, program: str) -> None:
+    cluster = build()
+    cluster.fails[program], argv = "no space left on device", ("restore", "--snapshot", save(cluster))
+    assert run(*argv, code=9)["message"] == naming("m1", "no space left on device")
+    assert all(cluster.machines[name].units >= {ETCD, APISERVER} for name in ("m1", "m2", "m3"))
+    assert (cluster.cluster_id, cluster.old_data("m1")) == (FIRST_CLUSTER, [])
+    cluster.fails.clear()
+    run(*argv)
+    assert_serves(cluster, ["m1", "m2", "m3"])
+
+
+def test_a_lost_host_that_returns_before_the_stop_ends_the_run(build: Build) -> None:
+    cluster = build()
+    cluster.power_off("m2", "m3")
+    cluster.heard.append(lambda: cluster.machines["m2"].units.add(ETCD))
+    assert run("restore", "--dead", "m2,m3", code=9)["message"] == naming("m2", "10.0.0.2")
+    assert (cluster.machines["m1"].units >= {ETCD, APISERVER}, cluster.old_data("m1")) == (True, [])
+
+
+def test_the_lease_and_the_journals_of_a_snapshot_block_nothing(build: Build) -> None:
+    cluster = build("w4", "w5")
+    run("add-node", "w4")
+    (old,) = journals.list_stored(cluster.kube)
+    cluster.fakes.clock.sleep(5)
+    hold_lease(cluster)
+    snapshot = save(cluster)
+    del cluster.kube.objects["Lease", "kube-system", "scaler"]
+    run("remove-node", "w4")
+    cluster.fakes.clock.sleep(5)
+    assert run("restore", "--snapshot", snapshot)["later"] == {"w4": naming("delete node w4")}
+    assert old not in journals.list_stored(cluster.kube)
+    assert_serves(cluster, ["m1", "m2", "m3"])
+    run("add-node", "w5")
+
+
+def test_a_new_master_at_a_fenced_address_lifts_that_fence(build: Build) -> None:
+    cluster = build("m4")
+    cluster.power_off("m2", "m3")
+    run("restore", "--dead", "m2,m3")
+    cluster.off.clear()
+    cluster.fences["m1"].append("10.0.0.4")
+    with fenced.path_of(cluster.context.cluster).open("a") as file:
+        file.write("10.0.0.4 former\n")
+    run("add-master", "m4", "--allow-even")
+    assert cluster.fences == {"m1": ["10.0.0.2", "10.0.0.3"], "m4": ["10.0.0.2", "10.0.0.3"]}
+    assert list(fenced.read(cluster.context.cluster).values()) == ["m2", "m3"]
+    run("remove-master", "m4")
+    assert cluster.fences["m4"] == []
