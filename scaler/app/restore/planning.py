@@ -67,10 +67,10 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     masters, members = ([h for h in group if h.name in found.states] for group in (cluster.masters, cluster.etcd))
     rebuilt, warnings = _rebuild(session, request, masters, members, progress)
     found.states.update({host.name: survey.read_host(session, host, member=host in members) for host in rebuilt})
-    unfinished = [
-        run.plan.restore for run in history.unfinished(history.runs(cluster.name)) if isinstance(run.plan, Plan)
-    ]
-    earlier = [each for each in unfinished if each]
+    runs = history.runs(cluster.name)
+    # A run that was killed after its last step left no host incomplete, but has not reported its end.
+    unfinished = [*history.unfinished(runs), *(run for run in runs[-1:] if run.status == "interrupted")]
+    earlier = [run.plan.restore for run in unfinished if isinstance(run.plan, Plan) and run.plan.restore]
     records = [each.files.record for each in found.states.values() if each.files and each.files.record]
     begun = [each for each in records if each.phase in {"swapping", "swapped"} or _is_among(each, earlier)]
     restore, done = _continued(begun, records, snapshot, members)
