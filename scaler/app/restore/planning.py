@@ -75,7 +75,9 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     begun = [each for each in records if each.phase in {"swapping", "swapped"} or _is_among(each, earlier)]
     restore, done = _continued(begun, records, snapshot, members)
     if restore is None:
-        chosen = source.choose(cluster, found, snapshot, may_start=not begun)
+        # The records of a restore that failed late stay, also after the cluster has got other members.
+        may_start = not begun or (found.has_quorum and not found.outsiders)
+        chosen = source.choose(cluster, found, snapshot, may_start=may_start)
         if chosen.way == "start" and found.has_quorum and not (rebuilt or earlier):
             raise _has_quorum(found)
         new = [host.name for host in rebuilt] or [x for each in earlier for x in each.rebuilt if x in found.states]
