@@ -16,6 +16,7 @@ from scaler.engine.lease import UNLOCK
 from scaler.engine.shared.download import SharedJournals
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
 from scaler.facts.running import APISERVER
+from scaler.gateways.inventory import fenced
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.gateways.ssh import host_files
 from scaler.model import versions
@@ -226,6 +227,8 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
     network = cni.driver_for(cluster.settings.cni).brought_by_scaler(cluster.settings)
     if restore.fenced and done != "swapped":
         _must_set_etcd_servers(session, found, restore)
+    # An interrupted restore may have fenced a member that answers now.
+    returned = any(found.states[name].host.address in fenced.read(cluster) for name in restore.members)
     # Without a lost master, the lost hosts are those of an etcd on its own hosts.
     group: Group = "masters" if cluster.own_etcd or any(host in cluster.masters for host in lost) else "etcd"
     return Plan(
@@ -233,7 +236,7 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
         cluster=cluster.name,
         hosts=(*serving, *lost),
         steps=(
-            *recipe.data_steps(restore, done),
+            *recipe.data_steps(restore, done, fences=bool(restore.fenced) or returned),
             *recipe.service_steps(cluster, restore, names, moves=bool(moves), network=network),
         ),
         warnings=(*warnings, *_risks(session, restore, lost)),

@@ -73,9 +73,12 @@ def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]
     yield plan.hosts_of("swaps-data"), f"keep etcd's old data as member{restore.suffix} in its data directory"
     if plan.batches("fences-lost-hosts"):
         lost = ", ".join(restore.fenced.values())
-        yield restore.members, f"drop connections from {lost} to etcd (scaler-fence.service)"
-        yield restore.masters if restore.way != "start" else (), f"remove {lost} from --etcd-servers"
         balancers = [host.name for host in plan.reachable(cluster.loadbalancers)] if cluster.settings.vip else []
         yield balancers, "raise Keepalived's priority, if another load balancer does not answer"
-        yield ["this machine"], f"delete {lost} from the inventory, and list them in fenced.txt beside it"
+        if lost:
+            yield restore.members, f"drop connections from {lost} to etcd (scaler-fence.service)"
+            yield restore.masters if restore.way != "start" else (), f"remove {lost} from --etcd-servers"
+            yield ["this machine"], f"delete {lost} from the inventory, and list them in fenced.txt beside it"
+        else:
+            yield restore.members, "lift the fence against the members that have returned"
     yield new_balancers(cluster, restore), f"configure and start the load balancer, and take VIP {cluster.settings.vip}"

@@ -35,7 +35,7 @@ def new_balancers(cluster: Cluster, restore: Restore) -> list[str]:
     return [name for name in restore.rebuilt if needed and name in restore.masters]
 
 
-def data_steps(restore: Restore, done: str) -> tuple[StepSpec, ...]:
+def data_steps(restore: Restore, done: str, *, fences: bool) -> tuple[StepSpec, ...]:
     """Return the steps before anything starts; an earlier run may have ``done`` the phase "staged" or "swapped"."""
     hosts = list(dict.fromkeys((*restore.masters, *restore.members)))
     replaces = restore.way != "start"
@@ -45,7 +45,7 @@ def data_steps(restore: Restore, done: str) -> tuple[StepSpec, ...]:
         *together(restore.members, *only_if(replaces, "data_staged")),
     )
     swap = (
-        *together(hosts, *only_if(replaces, "control_plane_halted"), *only_if(restore.fenced, "lost_hosts_fenced")),
+        *together(hosts, *only_if(replaces, "control_plane_halted"), *only_if(fences, "lost_hosts_fenced")),
         *together(restore.members, *only_if(replaces, "data_swapped")),
     )
     return {"": prepare + swap, "staged": swap, "swapped": ()}[done]
