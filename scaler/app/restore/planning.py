@@ -16,6 +16,7 @@ from scaler.engine.lease import UNLOCK
 from scaler.engine.shared.download import SharedJournals
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
 from scaler.facts.running import APISERVER
+from scaler.gateways.inventory import fenced
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.gateways.ssh import host_files
 from scaler.model import versions
@@ -67,15 +68,17 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     masters, members = ([h for h in group if h.name in found.states] for group in (cluster.masters, cluster.etcd))
     rebuilt, warnings = _rebuild(session, request, masters, members, progress)
     found.states.update({host.name: survey.read_host(session, host, member=host in members) for host in rebuilt})
-    unfinished = [
-        run.plan.restore for run in history.unfinished(history.runs(cluster.name)) if isinstance(run.plan, Plan)
-    ]
-    earlier = [each for each in unfinished if each]
+    runs = history.runs(cluster.name)
+    # A run that was killed after its last step left no host incomplete, but has not reported its end.
+    unfinished = [*history.unfinished(runs), *(run for run in runs[-1:] if run.status == "interrupted")]
+    earlier = [run.plan.restore for run in unfinished if isinstance(run.plan, Plan) and run.plan.restore]
     records = [each.files.record for each in found.states.values() if each.files and each.files.record]
     begun = [each for each in records if each.phase in {"swapping", "swapped"} or _is_among(each, earlier)]
     restore, done = _continued(begun, records, snapshot, members)
     if restore is None:
-        chosen = source.choose(cluster, found, snapshot, may_start=not begun)
+        # The records of a restore that failed late stay, also after the cluster has got other members.
+        may_start = not begun or (found.has_quorum and not found.outsiders)
+        chosen = source.choose(cluster, found, snapshot, may_start=may_start)
         if chosen.way == "start" and found.has_quorum and not (rebuilt or earlier):
             raise _has_quorum(found)
         new = [host.name for host in rebuilt] or [x for each in earlier for x in each.rebuilt if x in found.states]
@@ -224,6 +227,8 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
     network = cni.driver_for(cluster.settings.cni).brought_by_scaler(cluster.settings)
     if restore.fenced and done != "swapped":
         _must_set_etcd_servers(session, found, restore)
+    # An interrupted restore may have fenced a member that answers now.
+    returned = any(found.states[name].host.address in fenced.read(cluster) for name in restore.members)
     # Without a lost master, the lost hosts are those of an etcd on its own hosts.
     group: Group = "masters" if cluster.own_etcd or any(host in cluster.masters for host in lost) else "etcd"
     return Plan(
@@ -231,7 +236,7 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
         cluster=cluster.name,
         hosts=(*serving, *lost),
         steps=(
-            *recipe.data_steps(restore, done),
+            *recipe.data_steps(restore, done, fences=bool(restore.fenced) or returned),
             *recipe.service_steps(cluster, restore, names, moves=bool(moves), network=network),
         ),
         warnings=(*warnings, *_risks(session, restore, lost)),
