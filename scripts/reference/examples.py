@@ -2,13 +2,14 @@
 
 from datetime import UTC, datetime
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Literal, cast
 
 from scaler.cloud import recipes as pools
 from scaler.cloud.replace import recipe as replace
 from scaler.cloud.replace.rounds import Round
 from scaler.model.certificates import DueCertificate, Renewal
 from scaler.model.etcd import Database
+from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.plan.drain.forecast import Forecast
@@ -31,6 +32,7 @@ from scaler.plan.recipes import (
     renew_certificates,
     replace_master,
     replace_node,
+    restore,
     set_endpoint,
 )
 from tests.unit.examples import cluster, host, node, settings, state
@@ -72,6 +74,8 @@ def host_plans() -> dict[str, Plan]:
         "add-loadbalancer m3": load_balancers.addition(with_vip, _hosts("m3")),
         "remove-loadbalancer m2": load_balancers.removal(with_vip, _hosts("m2"), dead=False, sets_peers=True),
         "reboot w1 m2 --run COMMAND": _reboot(large, "w1 m2"),
+        "restore --dead m2,m3": _restore(large, "survivor", "m1"),
+        "restore --snapshot FILE --dead m1,m2,m3": _restore(with_vip, "snapshot", "m4"),
         "defrag": defrag.plan(large, databases, full=False),
         "defrag, with the alarm NOSPACE": defrag.plan(large, databases, full=True),
         "certs renew m1 m2 w1 w2 w3": renew_certificates.plan(
@@ -130,6 +134,24 @@ def _set_endpoint(before: Cluster, workers: str) -> Plan:
     return set_endpoint.plan(
         before, _hosts(f"m1 {workers}"), change, without_name=["m1"], balancers=["m1"], new_backends=(), warnings=()
     )
+
+
+def _restore(cluster: Cluster, way: Literal["survivor", "snapshot"], name: str) -> Plan:
+    lost = [host for host in cluster.masters if host.name != name]
+    how = Restore(
+        way=way,
+        began=datetime.fromtimestamp(0, UTC),
+        source=name,
+        members=(name,),
+        masters=(name,),
+        rebuilt=(name,) if way == "snapshot" else (),
+        fenced={host.address: host.name for host in lost},
+    )
+    steps = (
+        *restore.data_steps(how, "", fences=True),
+        *restore.service_steps(cluster, how, list(how.fenced.values()), moves=False, network=False),
+    )
+    return Plan(change=restore.CHANGE, cluster=cluster.name, hosts=(*_hosts(name), *lost), steps=steps, restore=how)
 
 
 def _reboot(before: Cluster, names: str) -> Plan:

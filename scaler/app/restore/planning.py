@@ -1,4 +1,4 @@
-"""Plan a restore from the state of the hosts; a record beside each member's data shows what an earlier run has done."""
+"""Plan a restore from the state of the hosts."""
 
 from __future__ import annotations
 
@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses
 from scaler.app.control_plane import endpoint
-from scaler.app.restore import source, standby, survey
+from scaler.app.restore import earlier, source, standby, survey
 from scaler.app.restore.survey import UNCHANGED
-from scaler.drivers import cni
-from scaler.engine import history
+from scaler.drivers import cni, lb
 from scaler.engine.lease import UNLOCK
 from scaler.engine.shared.download import SharedJournals
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
@@ -21,11 +20,14 @@ from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.gateways.ssh import host_files
 from scaler.model import versions
 from scaler.model.etcd_data import Restore
+from scaler.model.summaries import host_list
+from scaler.plan.endpoint import find_owner
 from scaler.plan.plan import Plan
 from scaler.plan.quorum import tolerance
+from scaler.plan.recipes import member_lists
 from scaler.plan.recipes import restore as recipe
 from scaler.steps.restore.data import etcdutl_for
-from scaler.steps.restore.fence import ETCD_SERVERS
+from scaler.steps.restore.fence import ETCD_SERVERS, leave_out_stopped_balancers, must_be_silent
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -35,7 +37,6 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.facts.snapshots import Snapshot
     from scaler.install.masters import Group
-    from scaler.model.etcd_data import RestoreRecord
     from scaler.model.inventory import Host
 
 # A host holds the data as sent, as proven and as restored; a new log takes two files of 64 MB.
@@ -68,20 +69,16 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     masters, members = ([h for h in group if h.name in found.states] for group in (cluster.masters, cluster.etcd))
     rebuilt, warnings = _rebuild(session, request, masters, members, progress)
     found.states.update({host.name: survey.read_host(session, host, member=host in members) for host in rebuilt})
-    runs = history.runs(cluster.name)
-    # A run that was killed after its last step left no host incomplete, but has not reported its end.
-    unfinished = [*history.unfinished(runs), *(run for run in runs[-1:] if run.status == "interrupted")]
-    earlier = [run.plan.restore for run in unfinished if isinstance(run.plan, Plan) and run.plan.restore]
-    records = [each.files.record for each in found.states.values() if each.files and each.files.record]
-    begun = [each for each in records if each.phase in {"swapping", "swapped"} or _is_among(each, earlier)]
-    restore, done = _continued(begun, records, snapshot, members)
+    must_be_silent(session.ssh, rebuilt, {host.address: host.name for host in found.lost})
+    begun = earlier.find(cluster, found)
+    restore, done = begun.to_continue(found, snapshot, masters, members)
     if restore is None:
-        # The records of a restore that failed late stay, also after the cluster has got other members.
-        may_start = not begun or (found.has_quorum and not found.outsiders)
-        chosen = source.choose(cluster, found, snapshot, may_start=may_start)
-        if chosen.way == "start" and found.has_quorum and not (rebuilt or earlier):
+        chosen = source.choose(cluster, found, snapshot, may_start=not begun.is_half_done(cluster, found))
+        if chosen.way == "start" and found.has_quorum and not (rebuilt or begun.unfinished):
             raise _has_quorum(found)
-        new = [host.name for host in rebuilt] or [x for each in earlier for x in each.rebuilt if x in found.states]
+        new = [host.name for host in rebuilt] or [
+            x for each in begun.unfinished for x in each.rebuilt if x in found.states
+        ]
         restore = _restore(session, found, chosen, snapshot, masters, members).model_copy(
             update={"rebuilt": tuple(dict.fromkeys(new))}
         )
@@ -92,7 +89,8 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         warnings.append(f"this continues the restore that began on {restore.began:%Y-%m-%d %H:%M:%S} UTC")
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
         session.shared = SharedJournals()
-    return _plan(session, found, restore, done, warnings)
+    plan = _plan(session, found, restore, done, warnings)
+    return _with_balancers(session, plan) if plan.batches("fences-lost-hosts") else plan
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -118,24 +116,6 @@ def _rebuild(
             warnings += more
         hosts.extend([] if hosts else rebuilt[-1:])
     return rebuilt, warnings
-
-
-def _is_among(record: RestoreRecord, unfinished: Sequence[Restore]) -> bool:
-    """Return whether the record is finished, but the run that finished it was killed before its journal said so."""
-    return record.phase == "finished" and any(each.began == record.restore.began for each in unfinished)
-
-
-def _continued(
-    begun: Sequence[RestoreRecord], records: Sequence[RestoreRecord], snapshot: Snapshot | None, members: Sequence[Host]
-) -> tuple[Restore | None, str]:
-    """Return the restore that has begun to replace the data of exactly ``members``, and the phase that all reached."""
-    restore = max((each.restore for each in begun), key=lambda each: each.began, default=None)
-    if restore is None or (snapshot and snapshot.sha256 != restore.sha256):
-        return None, ""
-    phases = [each.phase for each in records if each.restore.began == restore.began]
-    if set(restore.members) != {host.name for host in members} or len(phases) != len(members):
-        return None, ""
-    return restore, "swapped" if {"swapped", "finished"}.issuperset(phases) else "staged"
 
 
 def _has_quorum(found: Survey) -> GuardError:
@@ -249,6 +229,20 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
         endpoint_moves=moves,
         restore=restore,
     )
+
+
+def _with_balancers(session: Session, plan: Plan) -> Plan:
+    """Return ``plan`` with a warning for each way by which clients can still reach a lost host."""
+    cluster, context = session.cluster, session.context(plan)
+    leave_out_stopped_balancers(context)
+    warnings = member_lists.balancer_warnings(plan, cluster, session.balancers_down)
+    lost = [host for host in plan.leaving if host in cluster.masters]
+    warnings += [] if endpoint.lost_owner(cluster, lost) else endpoint.warnings(cluster, lost, plan.endpoint_moves)
+    has_balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+    if lost and not has_balancers and not find_owner(cluster.masters, cluster.settings.api_host, ()):
+        names = host_list(host.name for host in lost)
+        warnings.append(f"scaler manages no load balancer: first remove {names} from {cluster.settings.api_endpoint}")
+    return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": session.skipped_balancers})
 
 
 def _must_set_etcd_servers(session: Session, found: Survey, restore: Restore) -> None:

@@ -86,14 +86,19 @@ class FenceLostHosts(FixedDescription, NoUndo):
         return {}
 
 
-def _set_backends(context: StepContext, masters: Sequence[Host]) -> None:
-    """Update the load balancers that run; no API server does, so they cannot be tested yet."""
+def leave_out_stopped_balancers(context: StepContext) -> None:
+    """Continue without the load balancers that cannot be read, even if all are: no client has an API anyway."""
     driver, lb_clients = driver_of(context), clients(context)
     balancers = {each.name: each for each in reachable_balancers(context)}
     serving = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
     context.balancers_down.update({name: e for name, e in serving.items() if isinstance(e, ScalerError)})
+
+
+def _set_backends(context: StepContext, masters: Sequence[Host]) -> None:
+    """Update the load balancers that run; no API server does, so they cannot be tested yet."""
+    leave_out_stopped_balancers(context)
     running = reachable_balancers(context)
-    failures = driver.set_backends(lb_clients, running, masters) if running else {}
+    failures = driver_of(context).set_backends(clients(context), running, masters) if running else {}
     context.balancers_down.update({name: UnreachableError(why) for name, why in failures.items() if is_lost(why)})
     if refusals := [f"{name}: {why}" for name, why in failures.items() if not is_lost(why)]:
         raise StepError("\n".join(refusals), hint="repair or stop that load balancer")
