@@ -76,9 +76,8 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         chosen = source.choose(cluster, found, snapshot, may_start=not begun.is_half_done(cluster, found))
         if chosen.way == "start" and found.has_quorum and not (rebuilt or begun.unfinished):
             raise _has_quorum(found)
-        new = [host.name for host in rebuilt] or [
-            x for each in begun.unfinished for x in each.rebuilt if x in found.states
-        ]
+        unfinished = [name for each in begun.unfinished for name in each.rebuilt if name in found.states]
+        new = [host.name for host in rebuilt] or unfinished
         restore = _restore(session, found, chosen, snapshot, masters, members).model_copy(
             update={"rebuilt": tuple(dict.fromkeys(new))}
         )
