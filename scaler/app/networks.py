@@ -74,6 +74,13 @@ def inspect(
     return NetworkSnapshot(found, proxy, profiles.of_commands("kubelet", kubelets) if kubelets else "")
 
 
+def inspect_workers(session: Session) -> NetworkSnapshot:
+    """Read the kube-proxy mode and the profile from the first workers, without the API."""
+    kubelets: list[Sequence[str]] = []
+    proxy = _first_mode(session, session.cluster.working()[:_AT_ONCE], {}, [], kubelets) or ExistingProxy()
+    return NetworkSnapshot(proxy=proxy, profile=profiles.of_commands("kubelet", kubelets) if kubelets else profiles.CIS)
+
+
 def network(session: Session, lost: Sequence[Host] = ()) -> Network:
     """Read the pod network only; ``lost`` are members of etcd that the session's cluster lacks."""
     return cni.driver_for(session.cluster.settings.cni).read(clients(session, lost))

@@ -6,7 +6,7 @@ import os
 from datetime import UTC
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import addresses
+from scaler.app import addresses, networks
 from scaler.app.control_plane import endpoint
 from scaler.app.restore import earlier, source, standby, survey
 from scaler.app.restore.survey import UNCHANGED
@@ -208,6 +208,7 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
         _must_set_etcd_servers(session, found, restore)
     # An interrupted restore may have fenced a member that answers now.
     returned = any(found.states[name].host.address in fenced.read(cluster) for name in restore.members)
+    inherited = networks.inspect_workers(session).existing_nodes.inherited_variables if restore.rebuilt else {}
     # Without a lost master, the lost hosts are those of an etcd on its own hosts.
     group: Group = "masters" if cluster.own_etcd or any(host in cluster.masters for host in lost) else "etcd"
     return Plan(
@@ -226,6 +227,7 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
         dead=tuple(dict.fromkeys([*names, *(host.name for host in found.lost)])),
         without_api=True,
         endpoint_moves=moves,
+        inherited_variables=inherited,
         restore=restore,
     )
 

@@ -95,6 +95,7 @@ def _common_variables(
     }
     if not first:
         variables |= {"etcd_initial_cluster": installation.initial_cluster, "etcd_initial_cluster_state": "existing"}
+    if not context.plan.creates_cluster:
         variables[profiles.VARIABLE] = context.plan.inherited_variables.get(profiles.VARIABLE, profiles.LEGACY)
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds

@@ -38,7 +38,7 @@ class VerifyRestore(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Read Secrets, and run the pod; on a master if the workers have no endpoint."""
         try:
-            context.kube.get(resources.SECRETS, namespace="kube-system", limit=10)
+            context.kube.get(resources.SECRETS, limit=10)
         except KubeError as e:
             raise StepError(
                 f"the restored Secrets cannot be read: {e.message}",
