@@ -12,6 +12,7 @@ from scaler.app import addresses, host_checks
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.routes import site_routes
+from scaler.gateways.inventory import fenced
 from scaler.gateways.local.elf import glibc_needed
 from scaler.gateways.ssh import on_each
 from scaler.install.binaries import worker_binaries
@@ -79,7 +80,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
         else:
             probed[host.name] = result
             session.machine_ids[host.name] = result.facts.machine_id
-    seen, of_site = existing(), _site_routes(session, state, probed)
+    seen, of_site, blocked = existing(), _site_routes(session, state, probed), fenced.read(session.cluster)
     digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
 
     def recheck(subject: NewHost, checks: Collection[str]) -> list[Finding]:
@@ -97,7 +98,8 @@ def inspect(  # noqa: PLR0913 - all but three are named
             if checks := {finding.check for finding in found if finding.preparation}:
                 # A package may be the runtime, whose version is known only afterwards.
                 session.rechecks[host.name] = partial(recheck, subject, {*checks, "reboot", "runtime"})
-            findings += found
+            # The masters drop connections from a fenced address until the plan's step lifts the fence.
+            findings += [each for each in found if each.check != "reach" or host.address not in blocked]
     return findings
 
 
@@ -147,8 +149,14 @@ def must_pass(findings: Sequence[Finding]) -> list[str]:
     return preflight.warnings_in(findings)
 
 
+def with_fence(session: Session, plan: Plan) -> Plan:
+    """Return ``plan`` with the step that updates the fence of an earlier restore, if its hosts need that."""
+    return prepare_hosts.add_fence_step(plan, fenced.read(session.cluster))
+
+
 def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], to_boot: Collection[str] = ()) -> Plan:
-    """Return ``plan`` with the step that prepares its hosts, if that is allowed and a host may need it."""
+    """Return ``plan`` with the steps that admit and prepare its hosts, if that is allowed and a host may need it."""
+    plan = with_fence(session, plan)
     if not session.may_prepare:
         return plan
     of_balancers = host_checks.missing_balancers(session.ssh, session.cluster, plan)

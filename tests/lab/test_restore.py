@@ -113,3 +113,14 @@ def test_workers_return_to_a_master_that_is_rebuilt_on_standby(cluster: MovingCl
     cluster.must_renew_leases("n1", "n2")
     assert {node["name"] for node in restores.must_be_healthy(cluster)["nodes"]} == {"n2", "n1"}
     assert len(cluster.does("add-node", "n3", "--yes")["added"]) == 1
+
+
+@pytest.mark.long
+def test_the_only_master_is_rebuilt_after_its_reinstallation(cluster: MovingCluster) -> None:
+    snapshot = cluster.does("snapshot")["snapshot"]
+    cluster.hosts["n2"].reset()
+    cluster.hosts["n2"].power_on()
+    done = cluster.does("restore", f"--snapshot={snapshot}", "--yes")
+    assert (done["added"], done["removed"], cluster.holders(cluster.vip)) == (["n2"], [], ["n2"])
+    cluster.must_renew_leases("n1", "n2", "n3")
+    restores.must_be_healthy(cluster)

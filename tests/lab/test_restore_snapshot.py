@@ -107,4 +107,8 @@ def test_a_running_survivor_continues_and_the_lost_masters_stay_out(cluster: Mov
     restores.old_masters_must_serve(cluster, "m1", "m2")
     cluster.must_renew_leases("n1")
     status = cluster.does("status", code=4)
+    assert sorted(each["name"] for each in status["nodes"]) == ["m3", "n1"]
+    for port in (2379, 6443):
+        connect = f"import socket; socket.create_connection(('{cluster.hosts['m3'].address}', {port}), 2)"
+        assert "timed out" in cluster.hosts["m1"].exec(["python3", "-c", connect], check=False).err
     assert sorted(each["name"] for each in status["returned"]) == ["m1", "m2"], json.dumps(status["problems"])

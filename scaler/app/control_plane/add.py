@@ -142,6 +142,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
     )
     plan = plan.model_copy(update={"inherited_variables": snapshot.existing.inherited_variables})
+    plan = preflight.with_fence(session, plan)
     return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.endpoint.masters import connect
 from scaler.app.load_balancers.checks import with_checks
+from scaler.app.preflight import with_fence
 from scaler.drivers import lb
 from scaler.errors import GuardError
 from scaler.facts import balancer_host
@@ -44,6 +45,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
         return plan
     # All present load balancers may be lost.
     connect(session)
+    plan = with_fence(session, plan)
     return with_checks(session, load_balancers.with_balancers(cluster, hosts), plan, progress=progress)
 
 

@@ -27,7 +27,7 @@ from scaler.plan.quorum import tolerance
 from scaler.plan.recipes import member_lists
 from scaler.plan.recipes import restore as recipe
 from scaler.steps.restore.data import etcdutl_for
-from scaler.steps.restore.fence import ETCD_SERVERS, leave_out_stopped_balancers, must_be_silent
+from scaler.steps.restore.fence import ETCD_SERVERS, leave_out_stopped_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -66,10 +66,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         )
     progress("reading the masters and the data of etcd's members")
     found = survey.take(session, request.dead)
-    masters, members = ([h for h in group if h.name in found.states] for group in (cluster.masters, cluster.etcd))
-    rebuilt, warnings = _rebuild(session, request, masters, members, progress)
-    found.states.update({host.name: survey.read_host(session, host, member=host in members) for host in rebuilt})
-    must_be_silent(session.ssh, rebuilt, {host.address: host.name for host in found.lost})
+    masters, members, rebuilt, warnings = standby.assign_roles(session, found, request.standby, progress)
     begun = earlier.find(cluster, found)
     restore, done = begun.to_continue(found, snapshot, masters, members)
     if restore is None:
@@ -99,22 +96,6 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
         RestoreRequest(restore.snapshot, plan.dead, restore.rebuilt) if restore else RestoreRequest(dead=plan.dead)
     )
     return prepare(session, request, progress=progress)
-
-
-def _rebuild(
-    session: Session, request: RestoreRequest, masters: list[Host], members: list[Host], progress: Callable[[str], None]
-) -> tuple[list[Host], list[str]]:
-    """Add a host from standby to ``masters`` and to ``members`` if they are empty; return these hosts and warnings."""
-    rebuilt: list[Host] = []
-    warnings: list[str] = []
-    groups: dict[Group, list[Host]] = {"masters": masters, "etcd": members}
-    for group, hosts in groups.items():
-        if not hosts and not (group == "etcd" and rebuilt and session.cluster.own_etcd):
-            host, more = standby.choose(session, group, request.standby, [each.name for each in rebuilt], progress)
-            rebuilt.append(host)
-            warnings += more
-        hosts.extend([] if hosts else rebuilt[-1:])
-    return rebuilt, warnings
 
 
 def _has_quorum(found: Survey) -> GuardError:

@@ -1,41 +1,82 @@
-"""Choose and check the hosts on standby on which a control plane without masters or members is rebuilt."""
+"""Choose and check the hosts, reinstalled or on standby, on which a lost control plane is rebuilt."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import preflight
-from scaler.app.restore.survey import UNCHANGED
+from scaler.app.restore.survey import UNCHANGED, lacks_unit, read_host
 from scaler.errors import InputError, PreflightError, ScalerError
+from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.ssh import on_each
 from scaler.model.state import NO_CLUSTER
+from scaler.steps.base import without
 from scaler.steps.host_identity import HostIdentity, other_owner, read_identity
+from scaler.steps.restore.fence import must_be_silent
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
+    from collections.abc import Callable, Sequence
 
+    from scaler.app.restore.survey import Survey
     from scaler.app.session import Session
     from scaler.install.masters import Group
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
 
 
-def choose(
-    session: Session, group: Group, named: Sequence[str], taken: Collection[str], progress: Callable[[str], None]
+class Roles(NamedTuple):
+    """The hosts that serve after the restore, those of them that are ``rebuilt``, and the warnings of preflight."""
+
+    masters: list[Host]
+    members: list[Host]
+    rebuilt: list[Host]
+    warnings: list[str]
+
+
+def assign_roles(session: Session, found: Survey, named: Sequence[str], progress: Callable[[str], None]) -> Roles:
+    """Return the masters and members that answer; a group without any gets a host, which is added to ``found``."""
+    cluster, blank = session.cluster, {name for name, state in found.states.items() if state.is_blank}
+    groups: dict[Group, Sequence[Host]] = {"masters": cluster.masters, "etcd": cluster.etcd}
+    masters, members = ([h for h in hosts if h.name in found.states.keys() - blank] for hosts in groups.values())
+    roles = Roles(masters, members, [], [])
+    for group, serving in zip(groups, (masters, members), strict=True):
+        if not serving and not (roles.rebuilt and cluster.own_etcd):
+            hosts = [h for h in groups[group] if h.name in blank] or _on_standby(cluster, named)
+            host, warnings = _choose(session, group, [h for h in hosts if h not in roles.rebuilt], progress)
+            roles.rebuilt.append(host)
+            roles.warnings.extend(warnings)
+        serving.extend([] if serving else roles.rebuilt[-1:])
+    for host in without((*cluster.masters, *cluster.etcd), {host.name for host in roles.rebuilt}):
+        if host.name in blank:
+            raise lacks_unit(host, APISERVER if host in cluster.masters else ETCD)
+    found.states.update({host.name: read_host(session, host, member=host in members) for host in roles.rebuilt})
+    must_be_silent(session.ssh, roles.rebuilt, {host.address: host.name for host in found.lost})
+    return roles
+
+
+def _on_standby(cluster: Cluster, named: Sequence[str]) -> list[Host]:
+    """Return the ``named`` hosts, or else all; a host without a pool is less likely to be meant as a worker."""
+    waiting = {host.name: host for host in cluster.waiting()}
+    # An earlier run may have written one of two hosts into its group.
+    if unknown := [name for name in named if name not in waiting and name not in cluster.control_plane]:
+        raise InputError(f"--standby: {', '.join(unknown)} is not on standby in {cluster.hosts_file}", hint=UNCHANGED)
+    return [waiting[name] for name in named if name in waiting] if named else sorted(waiting.values(), key=_has_pool)
+
+
+def _has_pool(host: Host) -> bool:
+    return host.pool is not None
+
+
+def _choose(
+    session: Session, group: Group, hosts: Sequence[Host], progress: Callable[[str], None]
 ) -> tuple[Host, list[str]]:
     """Return the host on which an earlier run began, or else the first that passes preflight, with its warnings."""
     cluster, installer = session.cluster, session.installer.masters
     role = "master" if group == "masters" else "member of etcd"
     if cluster.settings.adopted:
         raise PreflightError(
-            f"no {role} is left, and scaler cannot build one of an adopted cluster without a running one",
+            f"no {role} with the usual systemd units is left, and scaler cannot build one of an adopted cluster",
             hint=f"set one up with the cluster's installer, put it into the inventory, and restore again; {UNCHANGED}",
         )
-    waiting = {host.name: host for host in cluster.waiting()}
-    if unknown := [name for name in named if name not in waiting and name not in taken]:
-        raise InputError(f"--standby: {', '.join(unknown)} is not on standby in {cluster.hosts_file}", hint=UNCHANGED)
-    # A host without a pool is less likely to be meant as a worker.
-    hosts = [waiting[name] for name in named if name in waiting] or sorted(waiting.values(), key=lambda h: bool(h.pool))
-    hosts = [host for host in hosts if host.name not in taken]
     found = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
     begun = [
         host
@@ -59,6 +100,6 @@ def choose(
         except PreflightError as e:
             refusals.append(e.message)
     raise PreflightError(
-        "\n".join([f"no {role} is left, and no host on standby can become one", *refusals]),
+        "\n".join([f"no {role} is left, and no host can become one", *refusals]),
         hint=f"put a new host under '{cluster.group_name('standby')}' in the inventory; {UNCHANGED}",
     )

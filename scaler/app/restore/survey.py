@@ -38,6 +38,11 @@ class HostState(NamedTuple):
     files: MemberFiles | None
     has_leader: bool
 
+    @property
+    def is_blank(self) -> bool:
+        """Whether the host has neither etcd nor an API server, as after a reinstallation."""
+        return not self.installed.files
+
 
 class Survivor(NamedTuple):
     """A member whose data can be read."""
@@ -118,6 +123,14 @@ def take(session: Session, dead: Sequence[str]) -> Survey:
     return Survey(states, lost, survivors, outsiders, len(voters))
 
 
+def lacks_unit(host: Host, component: str) -> PreflightError:
+    """Return the refusal of a host that does not have ``component`` as a unit."""
+    return PreflightError(
+        f"{host.name} has no unit {component}.service that starts {component}; static pods are not supported",
+        hint=f"if the host was reinstalled, name it with --dead; {UNCHANGED}",
+    )
+
+
 def _address(member: Member) -> str:
     return urlsplit(member.peer_urls[0]).hostname or ""
 
@@ -156,17 +169,14 @@ def _must_be_as_named(cluster: Cluster, host: Host, result: HostState | ScalerEr
             raise PreflightError(result.message, hint="; ".join(filter(None, [result.hint, UNCHANGED])))
         return
     member = result.installed.member
-    if dead and result.installed.files:
+    if dead and not result.is_blank:
         raise PreflightError(
             f"{host.name} is not dead: SSH answers there", hint=f"leave it out of --dead, or power it off; {UNCHANGED}"
         )
     lacks = [ETCD] if host in cluster.etcd and not member else []
     lacks += [APISERVER] if host in cluster.masters and APISERVER not in result.installed.files else []
-    if lacks and not dead:
-        raise PreflightError(
-            f"{host.name} has no unit {lacks[0]}.service that starts {lacks[0]}; static pods are not supported",
-            hint=f"if the host was reinstalled, name it with --dead; {UNCHANGED}",
-        )
+    if lacks and not result.is_blank:
+        raise lacks_unit(host, lacks[0])
     if member and member.forces_new_cluster:
         raise PreflightError(
             f"{host.name}: etcd is set to force-new-cluster, which removes all other members at each start",

@@ -38,7 +38,7 @@ def roles(plan: Plan, restore: Restore) -> dict[str, str]:
     """Return what becomes of each host of the plan."""
     kept = "is started" if restore.way == "start" else "gets the restored data"
     found = {host.name: kept if host.name in restore.members else "its API server is started" for host in plan.hosts}
-    found |= dict.fromkeys(restore.rebuilt, "is built from standby")
+    found |= dict.fromkeys(restore.rebuilt, "is rebuilt")
     return found | {host.name: "permanently lost; is fenced and removed" for host in plan.leaving}
 
 
@@ -65,6 +65,11 @@ def _age(written: datetime | None, now: datetime) -> str:
 
 def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
     """Yield each change of hosts, after the names of these hosts."""
+    fencing = dict.fromkeys(host.name for host in plan.reachable((*cluster.masters, *cluster.etcd)))
+    yield (
+        list(fencing) if plan.batches("updates-fence") else (),
+        "set scaler-fence.service to the hosts that stay fenced",
+    )
     restore = plan.restore
     if restore is None:
         return
@@ -76,9 +81,9 @@ def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]
         balancers = [host.name for host in plan.reachable(cluster.loadbalancers)] if cluster.settings.vip else []
         yield balancers, "raise Keepalived's priority, if another load balancer does not answer"
         if lost:
-            yield restore.members, f"drop connections from {lost} to etcd (scaler-fence.service)"
+            yield plan.hosts_of("fences-lost-hosts"), f"drop connections from {lost} (scaler-fence.service)"
             yield restore.masters if restore.way != "start" else (), f"remove {lost} from --etcd-servers"
             yield ["this machine"], f"delete {lost} from the inventory, and list them in fenced.txt beside it"
         else:
-            yield restore.members, "lift the fence against the members that have returned"
-    yield new_balancers(cluster, restore), f"configure and start the load balancer, and take VIP {cluster.settings.vip}"
+            yield plan.hosts_of("fences-lost-hosts"), "lift the fence against the members that have returned"
+    yield new_balancers(cluster, restore), "configure and start the load balancer, and take the VIP if there is one"

@@ -57,7 +57,7 @@ _DRAIN = {"pods_start", "hooks_before_drain", "nodes_drained", "hooks_after_drai
 _GUARD_ETCD = {"etcd_steady", "etcd_snapshot"}
 _UPDATE_ETCD_LISTS = {"etcd_clients_updated", "etcd_lists_rolled", "sets_equal"}
 _REPAIR_LISTS = {*_UPDATE_ETCD_LISTS, "balancers_updated"}
-_ADD_HOST = {"hooks_before_add", "hosts_prepared", "inventory_written", "hooks_after_add"}
+_ADD_HOST = {"hooks_before_add", "hosts_prepared", "fence_updated", "inventory_written", "hooks_after_add"}
 _INSTALL_NODE = {"credentials_issued", "worker_installed", "certificates_issued", "entries_added", "model_installed"}
 _JOIN_NODE = {"nodes_registered", *_INSTALL_NODE, "kubelet_joined", "network_joined", "join_verified", "nodes_opened"}
 _JOIN_ETCD = {"learner_added", "learner_started", "learner_caught_up", "member_promoted"}
@@ -213,7 +213,7 @@ HOST_CHANGES = {
         rollback_by="undo",
         fields=(),
         group="loadbalancers",
-        join_steps={"hosts_prepared", "balancers_added", "inventory_written"},
+        join_steps={"hosts_prepared", "fence_updated", "balancers_added", "inventory_written"},
     ),
     "remove-loadbalancer": ChangeEntry(
         "membership",

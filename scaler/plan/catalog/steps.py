@@ -30,6 +30,7 @@ Tag = Literal[
     "halts-control-plane",
     "fences-lost-hosts",
     "swaps-data",
+    "updates-fence",
     # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
     "sets-backends",
     "sets-peers",
@@ -107,6 +108,7 @@ STEPS = {
     ),
     "preflight_passed": StepEntry("steps.power.standby:RUN_PREFLIGHT", "Boot", "run preflight"),
     "hosts_prepared": StepEntry("steps.workers.prepare_hosts:PREPARE_HOSTS", "Prepare", "prepare the host"),
+    "fence_updated": StepEntry("steps.etcd.fence:UPDATE_FENCE", "Prepare", "update the fence", {"updates-fence"}),
     "pools_idle": StepEntry(
         "cloud.steps.replacement:WAIT_FOR_POOLS", "Prepare", "wait until the cloud has ended its change"
     ),

@@ -23,6 +23,17 @@ def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[
     if not names or plan.empty:
         return plan
     spec = StepSpec(step=STEP, hosts=names, preparations={name: needed[name] for name in names if name in needed})
+    return _with_first(plan, spec)
+
+
+def add_fence_step(plan: Plan, fenced: Collection[str]) -> Plan:
+    """Return ``plan`` with the update of the fence, if a host joins the control plane or at a ``fenced`` address."""
+    serves = bool(fenced) and plan.adds_to in {"masters", "etcd"} and not plan.creates_cluster
+    names = tuple(host.name for host in plan.joining if serves or host.address in fenced)
+    return _with_first(plan, StepSpec(step="fence_updated", hosts=names)) if names and not plan.empty else plan
+
+
+def _with_first(plan: Plan, spec: StepSpec) -> Plan:
     at = next(number for number, each in enumerate(plan.steps) if each.step not in _EARLIER)
     return plan.model_copy(update={"steps": (*plan.steps[:at], spec, *plan.steps[at:])})
 

@@ -28,11 +28,10 @@ def new_revision(restore: Restore, revision: int) -> int:
 
 
 def new_balancers(cluster: Cluster, restore: Restore) -> list[str]:
-    """Return the rebuilt master if it has to hold the VIP, because all load balancers are lost."""
-    lost = set(restore.fenced.values())
-    takes_over = cluster.settings.vip and cluster.loadbalancers
-    needed = takes_over and all(host.name in {*lost, *restore.rebuilt} for host in cluster.loadbalancers)
-    return [name for name in restore.rebuilt if needed and name in restore.masters]
+    """Return the rebuilt master if all load balancers are lost, and it was one of them or can take the VIP."""
+    names = {host.name for host in cluster.loadbalancers}
+    lost = names and names <= {*restore.fenced.values(), *restore.rebuilt}
+    return [n for n in restore.rebuilt if lost and n in restore.masters and (cluster.settings.vip or n in names)]
 
 
 def data_steps(restore: Restore, done: str, *, fences: bool) -> tuple[StepSpec, ...]:

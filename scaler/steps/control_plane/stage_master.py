@@ -14,7 +14,6 @@ from scaler.install.installer import choose
 from scaler.pki import names
 from scaler.steps.base import failures_on, must_run, without
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, reset_host
-from scaler.steps.etcd import fence
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -48,7 +47,6 @@ class MasterStaged:
         # New members are tested from each other too, and from those that an earlier run promoted.
         joining = without(context.plan.joining, failures) if _gets_member(context) else []
         members = list({host.name: host for host in (*context.cluster.etcd, *joining)}.values())
-        fence.admit(context, without(hosts, failures), members)
 
         def test(host: Host) -> None:
             _must_have_all_names(context, host)
@@ -60,7 +58,6 @@ class MasterStaged:
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop the units and restore the host's previous state."""
         reset_host(context, host)
-        fence.delete_rules(context, [host])
 
 
 def _gets_member(context: StepContext) -> bool:

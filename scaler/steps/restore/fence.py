@@ -1,6 +1,6 @@
 """Keep the lost hosts away from the restored cluster: if they return, they form a second one with the old data.
 
-Their API servers must not reach the restored members, and no API server or client must reach them.
+Their components must not reach the restored control plane, and no API server or client must reach them.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class FenceLostHosts(FixedDescription, NoUndo):
 
     title = "Fence the lost hosts"
     description = (
-        "On each member, drop connections from the lost hosts to etcd; the unit scaler-fence repeats that at boot.",
+        "Drop connections from the lost hosts to etcd and the API servers; the unit scaler-fence repeats that at boot.",
         "Remove them from --etcd-servers and from the backends of all load balancers.",
         "If one of them may take the VIP, give the load balancers that answer the highest priorities.",
     )
@@ -69,8 +69,7 @@ class FenceLostHosts(FixedDescription, NoUndo):
         fenced.write(context.cluster, addresses)
 
         def fence(host: Host) -> None:
-            if host in members:
-                block(context.ssh, host, addresses)
+            block(context.ssh, host, addresses)
             if host in masters and host.name not in restore.rebuilt and restore.way != "start":
                 urls = ",".join(client_url(each) for each in sorted(members, key=lambda each: each != host))
                 paths = installed_on(context, host).files[APISERVER]
@@ -80,7 +79,7 @@ class FenceLostHosts(FixedDescription, NoUndo):
             return failures
         context.masters[:] = masters
         _set_backends(context, masters)
-        if len(answering := other_balancers(context)) < len(context.cluster.loadbalancers):
+        if len(answering := other_balancers(context, *restore.rebuilt)) < len(context.cluster.loadbalancers):
             _keep_vip(context, answering)
         must_be_silent(context.ssh, members, restore.fenced)
         return {}
@@ -89,7 +88,7 @@ class FenceLostHosts(FixedDescription, NoUndo):
 def leave_out_stopped_balancers(context: StepContext) -> None:
     """Continue without the load balancers that cannot be read, even if all are: no client has an API anyway."""
     driver, lb_clients = driver_of(context), clients(context)
-    balancers = {each.name: each for each in reachable_balancers(context)}
+    balancers = {each.name: each for each in reachable_balancers(context, restore_of(context).rebuilt)}
     serving = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
     context.balancers_down.update({name: e for name, e in serving.items() if isinstance(e, ScalerError)})
 
@@ -97,7 +96,7 @@ def leave_out_stopped_balancers(context: StepContext) -> None:
 def _set_backends(context: StepContext, masters: Sequence[Host]) -> None:
     """Update the load balancers that run; no API server does, so they cannot be tested yet."""
     leave_out_stopped_balancers(context)
-    running = reachable_balancers(context)
+    running = reachable_balancers(context, restore_of(context).rebuilt)
     failures = driver_of(context).set_backends(clients(context), running, masters) if running else {}
     context.balancers_down.update({name: UnreachableError(why) for name, why in failures.items() if is_lost(why)})
     if refusals := [f"{name}: {why}" for name, why in failures.items() if not is_lost(why)]:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import journals, lease, pods, resources
+from scaler.gateways.kube import journals, lease, nodes, pods, resources
 from scaler.gateways.kube.lease import LeaseChangedError
+from scaler.plan.plan import RecordedIdentity
 from scaler.plan.recipes.restore import new_balancers
 from scaler.steps.base import FixedDescription, NoUndo, without
 from scaler.steps.cluster.inventory import move_hosts
@@ -55,7 +57,7 @@ class DeleteOldJournals(FixedDescription, NoUndo):
 
 
 class WriteRebuiltHosts(FixedDescription, NoUndo):
-    """Ensure that the inventory has each host from standby in the groups of its roles."""
+    """Ensure that the inventory has each rebuilt host in the groups of its roles."""
 
     title = "Write the new hosts into the inventory"
     description = ("Move the host from 'standby' to its groups in the inventory.",)
@@ -82,10 +84,13 @@ class DeleteLostNodes(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete the Nodes first, so that no replacement of a pod is scheduled there."""
-        context.kube.delete(resources.NODES, [host.name for host in hosts])
+        names = [host.name for host in hosts]
+        # An adopted cluster denies a lost host its Node by the machine ID.
+        known = {n.name: RecordedIdentity(machine_id=n.status.info.machine_id) for n in nodes(context.kube, names)}
+        context.kube.delete(resources.NODES, names)
         for host in hosts:
             pods.end_at_once(context.kube, pods.on_node(context.kube, host.name))
-        delete_related(context, hosts)
+        delete_related(replace(context, plan=context.plan.model_copy(update={"identities": known})), hosts)
         return LEAVE_NETWORK.apply(context, hosts)
 
 

@@ -26,7 +26,7 @@ QUORUM_SECONDS = 60.0
 
 
 class InstallControlPlane(FixedDescription, NoUndo):
-    """Ensure that the hosts from standby have the files of a master or a member, and run nothing yet."""
+    """Ensure that the rebuilt hosts have the files of a master or a member, and run nothing yet."""
 
     title = "Install the new host's files (no services started)"
     description = ("Install binaries and units, with certificates and keys from the inventory's pki_dir.",)
