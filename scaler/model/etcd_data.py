@@ -47,7 +47,7 @@ class Restore(Value):
     """How a control plane is restored: by starting its members, from the data on ``source``, or from ``snapshot``.
 
     ``revision`` and ``written`` describe that data. ``members`` and ``masters`` are the hosts that serve afterwards;
-    those that are installed first are also in ``rebuilt``. ``fenced`` has the names of the lost hosts by their addresses.
+    the ``rebuilt`` ones among them are installed first. ``fenced`` has the names of the lost hosts by address.
     """
 
     way: Literal["start", "survivor", "snapshot"]

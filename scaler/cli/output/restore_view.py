@@ -68,7 +68,7 @@ def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]
     fencing = dict.fromkeys(host.name for host in plan.reachable((*cluster.masters, *cluster.etcd)))
     yield (
         list(fencing) if plan.batches("updates-fence") else (),
-        "set scaler-fence.service to the hosts that stay fenced",
+        "update the rules of scaler-fence.service",
     )
     restore = plan.restore
     if restore is None:
