@@ -238,6 +238,8 @@ class RestorableCluster(FakeControlPlane):
                         return SshResult(0, json.dumps(self._script(name, function, request_of(stdin))), "")
                 except (SystemExit, OSError, ValueError) as e:
                     return SshResult(1, "", str(e))
+            case ["cat", "/var/lib/scaler/etcd.json"] if self.machines[name].claim:
+                return SshResult(0, json.dumps({"claim": self.machines[name].claim}), "")
             case [_, "-", "credentials.read"]:
                 return SshResult(0, '{"files": {}}', "")
             case ["sh", "-c", '[ ! -e "$0" ] || base64 "$0"', path]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
@@ -9,7 +10,8 @@ import pytest
 
 from scaler.engine.journal import Journal
 from tests.fakes.restore import FIRST_CLUSTER
-from tests.unit.app.restore.test_restore import ON_MASTERS, assert_serves, run, save
+from tests.unit.app.restore.test_restore import ON_MASTERS, assert_serves, run, save, unfinished
+from tests.unit.cli.test_add_master import invoke_cli
 from tests.unit.engine.test_resume import KilledError
 
 if TYPE_CHECKING:
@@ -27,13 +29,15 @@ CASES: dict[str, tuple[dict[str, Any], str, bool, list[str], list[str]]] = {
 }
 
 
-def kill_at(number: int, cluster: RestorableCluster, argv: list[str]) -> str:
-    """Kill the command at an event of its journal or a change of a host; return that event, if there are so many."""
-    events, write = list[str](), Journal.on_event
+def kill_at(moment: int | str, cluster: RestorableCluster, argv: list[str]) -> str:
+    """Kill the command at a journal event or a change of a host, by name or number; return that event, or nothing."""
+    events, killed, write = list[str](), list[str](), Journal.on_event
+    others = set(threading.enumerate())
 
     def tick(event: str) -> None:
         events.append(event)
-        if len(events) >= number:
+        if killed or moment in {event, len(events)}:
+            killed.append(event)
             # A killed process releases no Lease.
             cluster.kube.down = "killed"
             raise KilledError
@@ -49,25 +53,26 @@ def kill_at(number: int, cluster: RestorableCluster, argv: list[str]) -> str:
         try:
             run(*argv)
         except KilledError:
+            for thread in set(threading.enumerate()) - others:
+                thread.join(5)
             cluster.kube.down = ""
             cluster.fakes.clock.sleep(1)
-            return events[number - 1]
+            return killed[0]
     return ""
 
 
 @pytest.mark.parametrize(
     ("case", "resume", "stride"),
     [
-        ("survivor", False, 5),
-        ("snapshot", False, 9),
-        ("rebuild", False, 9),
+        ("survivor", False, 7),
+        ("snapshot", False, 11),
+        ("rebuild", False, 13),
         ("survivor", True, 13),
         *(pytest.param(case, resume, 1, marks=pytest.mark.long) for case in CASES for resume in (False, True)),
     ],
 )
 def test_killed_at_each_event_the_restore_is_finished(build: Build, case: str, stride: int, *, resume: bool) -> None:
     shape, dead, from_file, masters, members = CASES[case]
-    failures = []
     for number in count(1, stride):
         cluster = build("m4", "e4", **shape) if "rebuild" in case else build(**shape)
         cluster.write("before")
@@ -79,12 +84,47 @@ def test_killed_at_each_event_the_restore_is_finished(build: Build, case: str, s
         if cluster.cluster_id != FIRST_CLUSTER and cluster.ready(cluster.host(masters[0]).address):
             cluster.write("after")
             written.add("after")
-        try:
+        print(number, event)  # noqa: T201 - shown if the test fails
+        if not resume or unfinished():
             run(*(["runs", "resume"] if resume else argv))
             assert_serves(cluster, masters, members)
-            assert written <= set(cluster.kube.of("Namespace"))
-            assert all(cluster.old_data(name) == ([] if "rebuild" in case else [FIRST_CLUSTER]) for name in members)
-        except AssertionError as e:
-            failures.append(f"{number}, {event}: {e}"[:400])
-    assert not failures, "\n".join(failures)
+        assert written <= set(cluster.kube.of("Namespace"))
+        assert all(cluster.old_data(name) == ([] if "rebuild" in case else [FIRST_CLUSTER]) for name in members)
     assert number > 20
+
+
+def test_killed_after_its_last_step_the_restore_is_not_repeated(build: Build) -> None:
+    cluster = build(masters=1)
+    argv = ["restore", "--snapshot", save(cluster)]
+    assert kill_at("step-done restore_finished", cluster, argv)
+    cluster.write("after")
+    run(*argv)
+    assert ("after" in cluster.kube.of("Namespace"), cluster.old_data("m1")) == (True, [FIRST_CLUSTER])
+
+
+@pytest.mark.parametrize("event", ["step-intent data_swapped", "step-done masters_started"])
+def test_lost_hosts_that_return_after_a_kill_are_members_again(build: Build, event: str) -> None:
+    cluster = build()
+    cluster.power_off("m2", "m3")
+    assert kill_at(event, cluster, ["restore", "--dead", "m2,m3"])
+    cluster.off.clear()
+    for machine in cluster.fakes.ssh.machines.values():
+        machine.unreachable = False
+    if event == "step-done masters_started":
+        # The restored member has quorum, and so gets writes until the first attempt stops it.
+        invoke_cli("restore", "--yes")
+    run("restore")
+    assert ([each.runs for each in cluster.etcd.all], cluster.harm, unfinished()) == ([True] * 3, [], [])
+    assert (cluster.fences["m1"], list(cluster.balancers["lb1"].servers)) == ([], ["m1", "m2", "m3"])
+
+
+def test_a_restore_that_failed_late_does_not_replace_the_data_of_a_grown_cluster(build: Build) -> None:
+    cluster = build("m4", masters=2)
+    cluster.power_off("m2")
+    cluster.kube.pod_starts = lambda _: False
+    run("restore", "--dead", "m2", code=9)
+    cluster.kube.pod_starts = lambda _: True
+    run("add-master", "m4", "--allow-even")
+    assert run("restore")["plan"]["restore"]["way"] == "start"
+    assert cluster.old_data("m1") == [FIRST_CLUSTER]
+    run("restore", code=5)
