@@ -229,7 +229,7 @@ class RestorableCluster(FakeControlPlane):
 
     # Commands over SSH.
 
-    def _run(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:  # noqa: C901, PLR0911 - one case a command
+    def _run(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:  # noqa: C901, PLR0911, PLR0912 - one case a command
         name = host.name
         match argv:
             case [_, "-", function] if function.startswith(("restore.", "fence.", "components.")):
