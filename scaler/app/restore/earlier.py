@@ -45,9 +45,9 @@ class EarlierRestores(NamedTuple):
     def is_half_done(self, cluster: Cluster, found: Survey) -> bool:
         """Return whether starting the members is not enough: the last restore lacks a member's data, or a removal."""
         if self.last is None:
-            return False
+            return bool(self.unfinished and found.outsiders)
         lost = {host.address for host in found.lost if host.name in cluster.hosts()}
-        return not found.has_quorum or bool(found.outsiders) or not lost.isdisjoint(self.last.fenced)
+        return bool(found.outsiders) or not lost.isdisjoint(self.last.fenced)
 
 
 def find(cluster: Cluster, found: Survey) -> EarlierRestores:

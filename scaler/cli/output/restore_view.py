@@ -13,7 +13,10 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.model.etcd_data import Restore
+    from scaler.plan.catalog.steps import Tag
     from scaler.plan.plan import AnyPlan
+
+_REPLACING: tuple[Tag, Tag] = ("halts-control-plane", "swaps-data")
 
 
 def result(plan: AnyPlan, cluster: object, arrow: str) -> list[str]:
@@ -74,8 +77,9 @@ def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]
     if restore is None:
         return
     yield restore.needs_tool, "install etcdutl beside etcd"
-    yield plan.hosts_of("halts-control-plane"), "stop the control plane; the API is down until it starts again"
-    yield plan.hosts_of("swaps-data"), f"keep etcd's old data as member{restore.suffix} in its data directory"
+    halted, swapped = ([name for name in plan.hosts_of(tag) if name not in restore.rebuilt] for tag in _REPLACING)
+    yield halted, "stop the control plane; the API is down until it starts again"
+    yield swapped, f"keep etcd's old data as member{restore.suffix} in its data directory"
     if plan.batches("fences-lost-hosts"):
         lost = ", ".join(restore.fenced.values())
         balancers = [host.name for host in plan.reachable(cluster.loadbalancers)] if cluster.settings.vip else []

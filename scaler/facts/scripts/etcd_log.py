@@ -4,6 +4,7 @@ A log file is a row of frames: eight bytes of length, a protobuf record, and pad
 Each record has the CRC-32C of the data of all records up to it.
 """
 
+import contextlib
 import glob
 import os
 import struct
@@ -13,6 +14,8 @@ _METADATA, _ENTRY, _STATE, _SNAPSHOT = 1, 2, 3, 5
 # A power cut can tear the records of the last write. etcd itself verifies the earlier ones when it starts.
 _VERIFIED_RECORDS = 64
 _PADDED = 1 << 63
+# Parts of the last write can follow a torn frame; etcd accepts requests of up to 10 MiB.
+_SECTOR, _LARGEST_WRITE = 512, 10 << 20
 
 
 class Record(NamedTuple):
@@ -82,25 +85,37 @@ def crc32c(data: bytes, before: int = 0) -> int:
     return crc ^ 0xFFFFFFFF
 
 
+def _frame_end(content: bytes, at: int) -> Tuple[int, int]:
+    """Return the offsets at which the record of the frame at ``at`` ends, and its padding."""
+    word = int.from_bytes(content[at : at + 8], "little")
+    end = at + 8 + (word & (1 << 56) - 1)
+    return end, end + (word >> 56 & 7 if word & _PADDED else 0)
+
+
+def _is_torn(content: bytes, at: int) -> bool:
+    """Return whether the frame at ``at`` was not written completely: the file ends, or a part of a sector is zero."""
+    end = _frame_end(content, at)[1]
+    if end > len(content) or end == at + 8:
+        return not content[at + _LARGEST_WRITE :].strip(b"\0")
+    borders = [at + 8, *range((at + 8) // _SECTOR * _SECTOR + _SECTOR, end, _SECTOR), end]
+    return any(not any(content[start:stop]) for start, stop in zip(borders, borders[1:]))
+
+
 def _records(path: str) -> List[Record]:
-    """Return the records of a file, up to the first one that was not written completely."""
+    """Return the records of a file, up to one that a power cut has torn; raises ValueError for other damage."""
     with open(path, "rb") as file:
         content = file.read()
     found: List[Record] = []
-    at = 0
-    while at + 8 <= len(content):
-        (word,) = struct.unpack_from("<Q", content, at)
-        size = word & (1 << 56) - 1
-        end = at + 8 + size + (word >> 56 & 7 if word & _PADDED else 0)
-        try:
-            record = fields(content[at + 8 : at + 8 + size]) if end <= len(content) else {}
-            found.append(Record(record[1] + 0, record.get(2, 0) + 0, b"" + record.get(3, b""), end))
-        except (KeyError, TypeError, ValueError):
-            break
-        at = end
-    for number in range(max(1, len(found) - _VERIFIED_RECORDS), len(found)):
-        if crc32c(found[number].data, found[number - 1].crc) != found[number].crc:
-            return found[:number]
+    with contextlib.suppress(KeyError, TypeError, ValueError):
+        while True:
+            at = found[-1].end if found else 0
+            end, padded = _frame_end(content, at)
+            record = fields(content[at + 8 : end]) if padded <= len(content) else {}
+            found.append(Record(record[1] + 0, record.get(2, 0) + 0, b"" + record.get(3, b""), padded))
+    last = range(max(1, len(found) - _VERIFIED_RECORDS), len(found))
+    found = found[: next((n for n in last if crc32c(found[n].data, found[n - 1].crc) != found[n].crc), len(found))]
+    if found and not _is_torn(content, found[-1].end):
+        raise ValueError("%s is damaged at byte %d" % (path, found[-1].end))
     return found
 
 

@@ -124,7 +124,7 @@ class ProveData(FixedDescription, NoUndo):
         if restore.snapshot:
             _send_file(context, host, restore.snapshot, _copy_path(context, host, SOURCE), restore.sha256)
         context.say(f"{host.name}: starting etcd on a copy of the data")
-        failed = "the data cannot be restored, and nothing was stopped"
+        failed = "the data cannot be restored, and no data was replaced"
         proof = run_script(context, host, "prove", Proof, failed, from_file=bool(restore.snapshot))
         if proof.data.revision < restore.revision or not proof.data.uid:
             raise IntegrityError(f"{host.name}: {failed}: it ends at revision {proof.data.revision}")
@@ -160,7 +160,7 @@ class StageData(FixedDescription, NoUndo):
                 host,
                 "stage",
                 Paths,
-                "the data cannot be staged, and nothing was stopped",
+                "the data cannot be staged, and no data was replaced",
                 options=options,
                 revision=revision,
                 bump=revision - proof.data.revision if bumps else None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
@@ -47,7 +48,9 @@ class VerifyRestore(FixedDescription, NoUndo):
         if advice := _if_endpoint_is_down(context):
             context.postpone("api_endpoint", advice)
         workers = [] if advice else [host.name for host in context.cluster.working()]
-        failure = start_pod(context, workers or [host.name for host in context.masters], "the restore")
+        # The namespace of a rebuilt master's smoke tests may still be terminating.
+        own = replace(context, run=f"{context.run}-pod")
+        failure = start_pod(own, workers or [host.name for host in context.masters], "the restore")
         return {hosts[0].name: failure} if failure else {}
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import GuardError, StepError
+from scaler.errors import StepError
 from scaler.facts import etcd_data
 from scaler.gateways.timeouts import limit_text
 from scaler.plan.quorum import quorum
@@ -13,7 +13,7 @@ from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import client_url, converge, data_difference
-from scaler.steps.restore.data import PROOFS, member_on, restore_of
+from scaler.steps.restore.data import PROOFS, PROVE_DATA, STAGE_DATA, member_on, restore_of
 from scaler.steps.restore.fence import must_be_silent
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class HaltControlPlane(FixedDescription, NoUndo):
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Stop the units, and compare the survivor's log with the proven copy."""
+        """Stop the units; prove and stage the survivor's data again if it has changed."""
         restore = restore_of(context)
         members, masters = ([h for h in hosts if h.name in names] for names in (restore.members, restore.masters))
         must_be_silent(context.ssh, members, restore.fenced)
@@ -67,12 +67,18 @@ class HaltControlPlane(FixedDescription, NoUndo):
 
         failures = failures_on(masters, stop_master)
         failures = failures or failures_on(members, lambda host: units.stop(context, host, ETCD_UNIT))
-        for proof in () if failures else context[PROOFS]:
-            source = context.plan.host(restore.source)
-            log = proof.position and etcd_data.read_files(context.ssh, source, member_on(context, source)).log
-            if log and log.position != proof.position:
-                raise GuardError(f"{source.name} has received writes since its data was copied; no data was replaced")
+        source = context.plan.host(restore.source)
+        if not failures and _has_new_writes(context, source):
+            context.say(f"{source.name} has received writes since its data was copied: copying it again")
+            return PROVE_DATA.apply(context, [source]) or STAGE_DATA.apply(context, members)
         return failures
+
+
+def _has_new_writes(context: StepContext, source: Host) -> bool:
+    """Return whether the survivor's log has grown since this run has proven a copy of it."""
+    proven = context[PROOFS][-1].position if context[PROOFS] else None
+    log = proven and etcd_data.read_files(context.ssh, source, member_on(context, source)).log
+    return bool(log and log.position != proven)
 
 
 class StartMembers(FixedDescription, NoUndo):
