@@ -93,12 +93,12 @@ def _frame_end(content: bytes, at: int) -> Tuple[int, int]:
 
 
 def _is_torn(content: bytes, at: int) -> bool:
-    """Return whether the frame at ``at`` was not written completely: the file ends, or a part of a sector is zero."""
+    """Return whether the frame at ``at`` was not written completely: it is the last, or has a sector of zeros."""
     end = _frame_end(content, at)[1]
     if end > len(content) or end == at + 8:
         return not content[at + _LARGEST_WRITE :].strip(b"\0")
     borders = [at + 8, *range((at + 8) // _SECTOR * _SECTOR + _SECTOR, end, _SECTOR), end]
-    return any(not any(content[start:stop]) for start, stop in zip(borders, borders[1:]))
+    return not content[end:].strip(b"\0") or any(not any(content[a:b]) for a, b in zip(borders, borders[1:]))
 
 
 def _records(path: str) -> List[Record]:

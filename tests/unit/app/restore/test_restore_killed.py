@@ -11,7 +11,6 @@ import pytest
 from scaler.engine.journal import Journal
 from tests.fakes.restore import FIRST_CLUSTER
 from tests.unit.app.restore.test_restore import ON_MASTERS, assert_serves, run, save, unfinished
-from tests.unit.cli.test_add_master import invoke_cli
 from tests.unit.engine.test_resume import KilledError
 
 if TYPE_CHECKING:
@@ -110,9 +109,6 @@ def test_lost_hosts_that_return_after_a_kill_are_members_again(build: Build, eve
     cluster.off.clear()
     for machine in cluster.fakes.ssh.machines.values():
         machine.unreachable = False
-    if event == "step-done masters_started":
-        # The restored member has quorum, and so gets writes until the first attempt stops it.
-        invoke_cli("restore", "--yes")
     run("restore")
     assert ([each.runs for each in cluster.etcd.all], cluster.harm, unfinished()) == ([True] * 3, [], [])
     assert (cluster.fences["m1"], list(cluster.balancers["lb1"].servers)) == ([], ["m1", "m2", "m3"])

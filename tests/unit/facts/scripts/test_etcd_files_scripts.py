@@ -86,6 +86,14 @@ def test_a_torn_log_ends_at_its_last_whole_entry_which_can_be_committed(tmp_path
         assert (after[:4], after.state) == (log[:4], {1: log.term, 2: 0xA, 3: log.last_index})
 
 
+def test_damage_before_the_last_record_is_not_taken_for_the_end_of_the_log(tmp_path: Path) -> None:
+    content = bytearray(b"".join(FRAMES))
+    content[len(b"".join(FRAMES[:5])) + 12] ^= 1
+    write_log(tmp_path, bytes(content))
+    with pytest.raises(ValueError, match="damaged"):
+        read_log(str(tmp_path))
+
+
 def test_a_damaged_log_is_read_or_refused(tmp_path: Path) -> None:
     whole = b"".join(FRAMES)
     for content in mutations(whole, range(len(whole)), 600):
