@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.facts import snapshots
+from scaler.facts.scripts import restore
 from scaler.facts.scripts.etcd_database import raise_revision, summarize
 from scaler.facts.scripts.etcd_log import commit_all, read_log
 from scaler.gateways.local.store import cache_dir
@@ -101,3 +102,27 @@ def test_etcd_starts_with_the_files_of_the_fakes_at_a_raised_revision(programs: 
         found = etcdctl("get", "", "--prefix")
     header = found["header"]
     assert (header["cluster_id"], header["member_id"], header["revision"], found["count"]) == (0xC1, 0xA, 10**14, 2)
+
+
+@pytest.mark.parametrize("bumps", [False, True])
+def test_a_full_member_with_its_own_log_directory_is_restored(programs: Path, tmp_path: Path, *, bumps: bool) -> None:
+    data, wal, suffix = tmp_path / "data", tmp_path / "wal", ".before"
+    with running(programs, data, f"--wal-dir={wal}", "--quota-backend-bytes=100000") as etcdctl:
+        etcdctl("put", "kept", "1")
+        with pytest.raises(AssertionError, match="space exceeded"):
+            etcdctl("put", "large", "x" * 100_000)
+        old = etcdctl("get", "kept")["header"]["cluster_id"]
+    place = {"etcd": str(programs / "etcd"), "user": "root", "data": str(data), "wal": str(wal)}
+    restore.begin(place)
+    proof = restore.prove(place, from_file=False)
+    bump = 10**14 - proof["data"]["revision"] if bumps else None
+    restore.stage(place, ["--initial-cluster-token=new"], 10**14, bump, {})
+    restore.swap(place, suffix)
+    assert restore.finish(place, suffix) == {"paths": [f"{data}/member{suffix}", f"{wal}{suffix}"]}
+    with running(programs, data, f"--wal-dir={wal}") as etcdctl:
+        header = etcdctl("put", "large", "1")["header"]
+        assert (header["cluster_id"] != old, header["revision"], etcdctl("get", "kept")["count"]) == (
+            True,
+            10**14 + 1,
+            1,
+        )
