@@ -81,11 +81,11 @@ def test_without_etcdctl_etcd_is_unknown_and_without_quorum_it_is_lost(two: Clus
     assert "etcd: quorum is unknown: 2 of 2 voting members could not be queried" in {
         p["message"] for p in seen["problems"]
     }
-    assert (refused["exit_code"], "force-new-cluster" in refused["error"]["hint"]) == (5, False), refused
+    assert (refused["exit_code"], "scaler restore" in refused["error"]["hint"]) == (5, False), refused
     two.hosts["m2"].exec(["systemctl", "stop", "etcd"])
     try:
         seen, refused = read(two, "status")["data"], read(two, *LEAVES)
     finally:
         two.hosts["m2"].exec(["systemctl", "start", "etcd"])
     assert [member["state"] for member in seen["etcd"]["members"]] == ["no-leader", "stopped"]
-    assert (refused["exit_code"], "force-new-cluster" in refused["error"]["hint"]) == (5, True), refused
+    assert (refused["exit_code"], "scaler restore" in refused["error"]["hint"]) == (5, True), refused

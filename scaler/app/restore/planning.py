@@ -72,7 +72,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     if restore is None:
         chosen = source.choose(cluster, found, snapshot, may_start=not begun.is_half_done(cluster, found))
         if chosen.way == "start" and found.has_quorum and not (rebuilt or begun.unfinished):
-            raise _has_quorum(found)
+            raise _has_quorum(session, found)
         unfinished = [name for each in begun.unfinished for name in each.rebuilt if name in found.states]
         new = [host.name for host in rebuilt] or unfinished
         restore = _restore(session, found, chosen, snapshot, masters, members).model_copy(
@@ -98,12 +98,15 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     return prepare(session, request, progress=progress)
 
 
-def _has_quorum(found: Survey) -> GuardError:
-    lost = "remove the lost hosts with remove-master --dead or remove-etcd --dead; " if found.lost else ""
-    return GuardError(
-        "etcd has quorum: there is nothing to restore",
-        hint=f"{lost}to go back to a snapshot, add --snapshot FILE; for other faults: scaler status",
-    )
+def _has_quorum(session: Session, found: Survey) -> GuardError:
+    cluster = session.cluster
+    hints = ["to go back to a snapshot, add --snapshot FILE", "for other faults: scaler status"]
+    for command, group in (("remove-master", cluster.masters), ("remove-etcd", cluster.etcd)):
+        if lost := [host.name for host in found.lost if host in group]:
+            even = "" if (len(group) - len(lost)) % 2 else " --allow-even"
+            hints.insert(0, f"to remove the lost hosts: scaler {command} {' '.join(lost)} --dead{even}")
+            break
+    return GuardError("etcd has quorum: there is nothing to restore", hint="; ".join(hints))
 
 
 def _restore(
@@ -119,11 +122,12 @@ def _restore(
     if chosen.way == "start":
         # The lost members stay members of this etcd cluster. Lost masters leave only if none is left.
         names = [name for name in names if _can_start(found, name)]
-        lost = (
-            [] if masters[0] in session.cluster.masters else [host for host in lost if host not in session.cluster.etcd]
-        )
+        has_master = masters[0] in session.cluster.masters
+        lost = [] if has_master else [host for host in lost if host not in session.cluster.etcd]
     else:
         needs_tool = [host.name for host in members if _needs_tool(session, found.states[host.name])]
+    written = chosen.data.written if chosen.data else None
+    taken = snapshot.record.taken if snapshot and snapshot.record else None
     return Restore(
         way=chosen.way,
         began=session.clock.now().astimezone(UTC).replace(microsecond=0),
@@ -131,9 +135,7 @@ def _restore(
         snapshot=snapshot.path if snapshot else None,
         sha256=snapshot.sha256 if snapshot else "",
         revision=chosen.data.revision if chosen.data else 0,
-        written=(chosen.data and chosen.data.written)
-        or (snapshot and snapshot.record and snapshot.record.taken)
-        or None,
+        written=written or taken,
         members=tuple(names),
         masters=tuple(host.name for host in masters),
         fenced={host.address: host.name for host in lost},

@@ -70,7 +70,7 @@ def test_an_etcd_that_cannot_be_queried_is_unknown_and_no_recovery_is_advised(
     assert isinstance(refusal, GuardError)
     waited = "waited 30 s (timeout_factor=1)"
     assert refusal.message == f"the state of etcd is unknown, cannot remove a member: {error.message}; {waited}"
-    assert "force-new-cluster" not in refusal.hint
+    assert "scaler restore" not in refusal.hint
 
 
 def test_with_every_host_unreachable_no_recovery_is_advised(
@@ -79,7 +79,7 @@ def test_with_every_host_unreachable_no_recovery_is_advised(
     for machine in plane.fakes.ssh.machines.values():
         machine.unreachable = True
     monkeypatch.setattr(plane.etcd, "inspect", fails_with(UnreachableError("m3: SSH does not answer")))
-    assert "force-new-cluster" not in refused(plane.session()).hint
+    assert "scaler restore" not in refused(plane.session()).hint
 
 
 def test_a_member_that_is_cut_off_from_healthy_ones_is_no_lost_quorum(
@@ -89,7 +89,7 @@ def test_a_member_that_is_cut_off_from_healthy_ones_is_no_lost_quorum(
     monkeypatch.setattr(plane.etcd, "inspect", lambda: seen.model_copy(update={"healthy": frozenset()}))
     refusal = refused(plane.session())
     assert "0 of 3 voting members are healthy" in refusal.message
-    assert "force-new-cluster" not in refusal.hint
+    assert "scaler restore" not in refusal.hint
 
 
 def test_a_lost_quorum_comes_with_how_to_recover_and_who_is_unknown(plane: FakeControlPlane) -> None:
@@ -103,7 +103,7 @@ def test_a_lost_quorum_comes_with_how_to_recover_and_who_is_unknown(plane: FakeC
         or "0 of 3 voting members" in refusal.message
     )
     assert refusal.hint.startswith("make sure that etcd does not run on m3, which scaler cannot query")
-    assert "--force-new-cluster" in refusal.hint
+    assert "scaler restore" in refusal.hint
 
 
 @pytest.mark.parametrize("name", ["m2", "learner-2", "alarm-2", "no-quorum-2", "backends-1"])

@@ -302,7 +302,7 @@ def test_without_quorum_the_hint_explains_the_restore(plane: FakeControlPlane) -
     refused = run_json("remove-master", "m2", "m3", "--dead", "--yes")
     assert refused["exit_code"] == 5
     assert "0 of 3 voting members are healthy, quorum is 2: no quorum" in refused["error"]["message"]
-    assert "--force-new-cluster" in refused["error"]["hint"]
+    assert "scaler restore" in refused["error"]["hint"]
 
 
 def test_two_of_five_dead_leave_together(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -36,7 +36,7 @@ def refused(cluster: RestorableCluster, code: int, *argv: object) -> dict[str, A
 def test_a_cluster_with_quorum_is_refused(cluster: RestorableCluster) -> None:
     assert refused(cluster, 5)["hint"] == naming("--snapshot")
     cluster.power_off("m3")
-    assert refused(cluster, 5, "--dead", "m3")["hint"] == naming("remove-master --dead")
+    assert refused(cluster, 5, "--dead", "m3")["hint"] == naming("scaler remove-master m3 --dead --allow-even")
 
 
 def test_members_that_run_without_a_leader_are_refused(cluster: RestorableCluster) -> None:
