@@ -58,8 +58,9 @@ def restore(
     snapshot. Only SSH is needed. The data is tested before anything stops, old data is kept, and lost hosts are fenced
     and removed. After an interruption, run the same command again.
 
-    Exit code 0: the API is back. 3: the snapshot is of another cluster. 4: a host neither answers nor is named with
-    --dead. 5: etcd has quorum, and no snapshot is named. 8: the snapshot is damaged. 9: a step failed.
+    Exit code 0: the API is back. 3: an unknown host, or the snapshot is missing or of another cluster. 4: a host
+    neither answers nor is named with --dead. 5: etcd has quorum, and no snapshot is named. 8: the snapshot is damaged.
+    9: a step failed.
     """
     with reporting("restore", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.app.restore.planning import RestoreRequest, prepare

@@ -77,9 +77,12 @@ def uid_in(path: Path) -> str:
 def verify(path: Path) -> Snapshot:
     """Read a snapshot; raises InputError if there is no such file, and IntegrityError if it is damaged."""
     if not path.is_file():
-        raise InputError(f"{path}: {'not a file' if path.exists() else 'no such file'}", hint="nothing was changed")
+        hint = "name one of the .db files that scaler snapshot or etcdctl has saved; nothing was changed"
+        raise InputError(f"{path}: {'not a file' if path.exists() else 'no such file'}", hint=hint)
     hint = "use another snapshot, or unpack this one if it is compressed; nothing was changed"
     try:
+        if not path.stat().st_size:
+            raise IntegrityError(f"{path} is empty", hint="use another snapshot; nothing was changed")
         data = DataSummary.model_validate(summarize(str(path)))
         digest, record, has_digest = sha256(path), read_record(path), path.stat().st_size % _SECTOR != 0
         if has_digest and not _ends_with_digest(path):

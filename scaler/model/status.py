@@ -249,6 +249,7 @@ class Status(AliasedValue):
     endpoint: str
     api: bool = False
     api_why: str = ""
+    endpoint_fenced: bool = Field(default=False, exclude=True)
     unauthorized: str = ""
     answered_by: str = Field(default="", validation_alias="told_by", serialization_alias="told_by")
     # HOST:PORT of the API server of that master.

@@ -107,7 +107,7 @@ def _etcd(status: Status) -> Iterator[Problem]:
         yield Problem(
             message=f"etcd: {healthy} of {count} voting members are known to be healthy; quorum is {needed}",
             next="start the members that are down before anything else: without quorum nothing can be written; "
-            "if they are lost, name them with --dead: scaler restore --plan",
+            "if they are lost, restore the control plane: scaler restore --plan",
         )
     elif unknown and not any(m.state is MemberState.HAS_LEADER for m in etcd.voting_members):
         yield Problem(
@@ -193,6 +193,8 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
 
 
 def _if_endpoint_down(status: Status) -> str:
+    if status.endpoint_fenced and status.answered_by:
+        return f"move the endpoint to {status.answered_by}: scaler set-endpoint --address {status.answered_at}"
     if not (single := status.single_point_of_failure):
         return "check that a load balancer runs and that an API server behind it is ready"
     is_balancer = any(each.name == single.host for each in status.balancers)

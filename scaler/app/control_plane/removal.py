@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 API_SECONDS = 30.0
 RESTORE = (
     "without quorum no member can be removed and nothing can be written. Start the failed members if you can; "
-    "otherwise restore the control plane, and name the lost hosts with --dead: scaler restore --plan"
+    "otherwise restore the control plane: scaler restore --plan"
 )
 
 

@@ -181,7 +181,7 @@ def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings
     serving = [found.states[name].host for name in dict.fromkeys((*restore.masters, *restore.members))]
     lost = [host for host in found.lost if host.address in restore.fenced]
     # A run that continues another finishes its removals, also without --dead.
-    lost += [survey.host_at(name, at) for at, name in restore.fenced.items() if all(h.address != at for h in lost)]
+    lost += [fenced.host_at(name, at) for at, name in restore.fenced.items() if all(h.address != at for h in lost)]
     names, direct = [host.name for host in lost], cluster.settings.endpoint_for(serving[0], master=True)
     moves = endpoint.moves_from_lost(cluster, lost, direct)
     # The endpoint may be lost, or lead to the old data.

@@ -15,7 +15,6 @@ from scaler.gateways.etcd import LOCAL
 from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import on_each
 from scaler.model.etcd import Member
-from scaler.model.inventory import Connection, Host
 from scaler.model.names import canonical, is_address
 from scaler.steps.restore.fence import must_be_silent
 
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.facts.etcd_data import InstalledComponents
     from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles
-    from scaler.model.inventory import Cluster
+    from scaler.model.inventory import Cluster, Host
 
 UNCHANGED = "nothing was changed"
 
@@ -100,7 +99,7 @@ def take(session: Session, dead: Sequence[str]) -> Survey:
     listed = survivors[0].data.members if survivors else ()
     voters = {_address(each): each for each in listed if not each.learner or _address(each) in addresses}
     unlisted = _unlisted_members(cluster, voters)
-    earlier = {name: host_at(name, address) for address, name in fenced.read(cluster).items()}
+    earlier = {name: fenced.host_at(name, address) for address, name in fenced.read(cluster).items()}
     known = earlier | unlisted | hosts
     if unknown := [name for name in named if name not in known]:
         raise InputError(
@@ -135,17 +134,12 @@ def _address(member: Member) -> str:
     return urlsplit(member.peer_urls[0]).hostname or ""
 
 
-def host_at(name: str, address: str) -> Host:
-    """Return a host that the inventory does not have."""
-    return Host(name=name, connection=Connection(address=address))
-
-
 def _unlisted_members(cluster: Cluster, voters: dict[str, Member]) -> dict[str, Host]:
     """Return the voting members that the group etcd lacks, for example after an interrupted add-master."""
     listed = {alias for host in cluster.etcd for alias in host.aliases}
     known = {host.address: host for host in cluster.hosts().values()}
     found = [
-        known.get(address) or host_at(f"member-{member.hex}", address)
+        known.get(address) or fenced.host_at(f"member-{member.hex}", address)
         for address, member in voters.items()
         if address not in listed and is_address(address)
     ]

@@ -168,6 +168,7 @@ def _combine(
         endpoint=settings.api_endpoint,
         api=not api.why,
         api_why=api.why,
+        endpoint_fenced=api.endpoint_fenced,
         unauthorized=str(settings.admin_kubeconfig) if api.unauthorized else "",
         answered_by=api.answered_by,
         answered_at=api.answered_by and settings.endpoint_for(cluster.hosts()[api.answered_by], master=True),

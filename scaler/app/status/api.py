@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from scaler.app.control_plane.endpoint import fenced_owner
 from scaler.drivers import cni
 from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
@@ -36,6 +37,7 @@ class ApiSnapshot:
 
     why: str = "no answer yet"
     unauthorized: UnauthorizedError | None = None
+    endpoint_fenced: bool = False
     answered_by: str = ""
     masters: dict[str, MasterSnapshot] = field(default_factory=dict)
     version: str = ""
@@ -52,6 +54,12 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
         m.name: endpoint.at(cluster.settings.endpoint_for(m, master=True)) for m in cluster.masters
     }
     results = run_each(clients, lambda name: _ready_version(clients[name]), seconds=2 * _REQUEST_SECONDS)
+    if lost := fenced_owner(cluster):
+        # The restore has moved the kubeconfig to another master, but not the nodes.
+        snapshot.endpoint_fenced, results[""] = (
+            True,
+            UnreachableError(f"it leads to {lost}, which a restore has fenced"),
+        )
     snapshot.masters = {m.name: master_snapshot(m, results[m.name]) for m in cluster.masters}
     ready = [name for name, version in results.items() if isinstance(version, str)]
     through = results[""]

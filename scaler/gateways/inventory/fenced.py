@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import InputError
 from scaler.gateways.local import text
 from scaler.gateways.local.files import write_atomically
+from scaler.model.inventory import Connection, Host
 from scaler.model.names import is_address
 
 if TYPE_CHECKING:
@@ -35,6 +36,11 @@ def read(cluster: Cluster) -> dict[str, str]:
             case _:
                 raise InputError(f"{path}:{number}: not an IP address and a name", hint="correct or delete the line")
     return found
+
+
+def host_at(name: str, address: str) -> Host:
+    """Return a host that the inventory does not have."""
+    return Host(name=name, connection=Connection(address=address))
 
 
 def write(cluster: Cluster, names: Mapping[str, str]) -> None:

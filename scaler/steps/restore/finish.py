@@ -33,7 +33,7 @@ class VerifyRestore(FixedDescription, NoUndo):
     title = "Read a Secret and start a pod"
     description = (
         "Read Secrets of the restored data, which verifies the encryption key.",
-        "Wait for the API at its endpoint, start a pod on a worker, and read its logs.",
+        "Wait for the API at its endpoint, start a pod on a worker or else on a master, and read its logs.",
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

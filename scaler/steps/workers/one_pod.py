@@ -46,6 +46,8 @@ def start_pod(context: StepContext, names: Sequence[str], change: str) -> str:
         context.warn("; ".join(why))
         nodes[:] = [node for node in candidates(context.kube, (), ()) if node.ready][:_TRIED]
         why = _move_usable_first(context, nodes) if nodes else why
+        if preferred and nodes and not why:
+            context.warn(f"the pod that verifies {change} runs on {nodes[0].name} instead")
     if why:
         why = [*why, f"waited {limit_text(NODE_SECONDS)}"]
         raise StepError(f"no node can run a pod: {'; '.join(why)}", hint="find the cause: scaler status")

@@ -60,3 +60,16 @@ def test_a_fenced_host_is_named_while_it_runs(cluster: RestorableCluster) -> Non
     running = SshResult(0, json.dumps({"running": {"10.0.0.8": ["etcd"]}}), "")
     cluster.fakes.ssh.programs.insert(0, lambda _, argv, __: running if argv[-1] == "fence.read" else None)
     assert messages(collect(cluster)) == [naming("m8", "10.0.0.8", "etcd")]
+
+
+def test_an_endpoint_on_a_fenced_host_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
+    add_dns(cluster := RestorableCluster(tmp_path, monkeypatch, masters=3, vip=True))
+    assert collect(cluster).api
+    known = cluster.context.cluster
+    fenced.write(known, {"10.0.0.8": "m8"})
+    settings = known.settings.model_copy(update={"api_endpoint": "10.0.0.8:6443"})
+    cluster.context.cluster = known.model_copy(update={"settings": settings})
+    advice = {each.message: each.next for each in problems(collect(cluster))}
+    (message,) = (each for each in advice if "does not answer through 10.0.0.8:6443" in each)
+    assert (message, advice[message]) == (naming("m8", "fenced"), naming("scaler set-endpoint --address 10.0.0.1:6443"))
