@@ -56,10 +56,8 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
     results = run_each(clients, lambda name: _ready_version(clients[name]), seconds=2 * _REQUEST_SECONDS)
     if lost := fenced_owner(cluster):
         # The restore has moved the kubeconfig to another master, but not the nodes.
-        snapshot.endpoint_fenced, results[""] = (
-            True,
-            UnreachableError(f"it leads to {lost}, which a restore has fenced"),
-        )
+        results[""] = UnreachableError(f"it leads to {lost}, which a restore has fenced")
+        snapshot.endpoint_fenced = True
     snapshot.masters = {m.name: master_snapshot(m, results[m.name]) for m in cluster.masters}
     ready = [name for name, version in results.items() if isinstance(version, str)]
     through = results[""]

@@ -8,7 +8,7 @@ from scaler.errors import InputError
 from scaler.gateways.local import text
 from scaler.gateways.local.files import write_atomically
 from scaler.model.inventory import Connection, Host
-from scaler.model.names import is_address
+from scaler.model.names import canonical, node_address
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -28,13 +28,13 @@ def read(cluster: Cluster) -> dict[str, str]:
     """Return the names of the fenced hosts by address."""
     path, found = path_of(cluster), {}
     for number, line in enumerate(text.read(path).splitlines() if path.exists() else (), 1):
-        match line.partition("#")[0].split():
-            case []:
-                pass
-            case [address, name] if is_address(address) and "%" not in address:
-                found[address] = name
-            case _:
-                raise InputError(f"{path}:{number}: not an IP address and a name", hint="correct or delete the line")
+        if words := line.partition("#")[0].split():
+            try:
+                address, name = words
+                found[node_address(address)] = host_at(canonical(name), address).name
+            except ValueError:
+                hint = "correct or delete the line"
+                raise InputError(f"{path}:{number}: not an IP address and a host name", hint=hint) from None
     return found
 
 
