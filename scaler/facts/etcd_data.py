@@ -35,7 +35,7 @@ class InstalledMember(NamedTuple):
 
     @property
     def place(self) -> dict[str, str]:
-        """The argument of the functions in ``facts/scripts/restore.py``."""
+        """The argument of the functions in ``facts/scripts/etcd/restore.py``."""
         return {"etcd": self.etcd, "user": self.user, "data": self.data, "wal": self.wal}
 
 
@@ -109,10 +109,10 @@ def _member(unit: collect.Unit) -> InstalledMember | None:
 def read_files(ssh: Ssh, host: Host, member: InstalledMember) -> MemberFiles:
     """Return what the files of the member on ``host`` contain."""
     request, failed = {"place": member.place}, "etcd's data could not be read"
-    return host_script.read(ssh, host, "restore.read", request, MemberFiles, failed=failed, timeout=300)
+    return host_script.read(ssh, host, "etcd.restore.read", request, MemberFiles, failed=failed, timeout=300)
 
 
 def running_at(ssh: Ssh, host: Host, addresses: Iterable[str]) -> dict[str, tuple[str, ...]]:
     """Return the components of a control plane that accept connections from ``host``, for each address that has any."""
     request, failed = {"addresses": list(addresses)}, "the lost hosts could not be probed from there"
-    return host_script.read(ssh, host, "fence.read", request, _Listeners, failed=failed).running
+    return host_script.read(ssh, host, "etcd.fence.read", request, _Listeners, failed=failed).running

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.facts import snapshots
-from scaler.facts.scripts import restore
-from scaler.facts.scripts.etcd_database import raise_revision, summarize
-from scaler.facts.scripts.etcd_log import commit_all, read_log
+from scaler.facts.scripts.etcd import restore
+from scaler.facts.scripts.etcd.database import raise_revision, summarize
+from scaler.facts.scripts.etcd.log import commit_all, read_log
 from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose

@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
-from scaler.facts.scripts import etcd_database, etcd_log, restore
+from scaler.facts.scripts.etcd import database as etcd_database
+from scaler.facts.scripts.etcd import log as etcd_log
+from scaler.facts.scripts.etcd import restore
 from scaler.gateways.ssh import SshResult, host_files
 from scaler.model import edited_files
 from tests.fakes import etcd_files
@@ -232,7 +234,7 @@ class RestorableCluster(FakeControlPlane):
     def _run(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:  # noqa: C901, PLR0911, PLR0912 - one case a command
         name = host.name
         match argv:
-            case [_, "-", function] if function.startswith(("restore.", "fence.", "components.")):
+            case [_, "-", function] if function.startswith(("etcd.restore.", "etcd.fence.", "components.")):
                 try:
                     with self._files:
                         return SshResult(0, json.dumps(self._script(name, function, request_of(stdin))), "")
@@ -270,21 +272,21 @@ class RestorableCluster(FakeControlPlane):
     def _script(self, name: str, function: str, request: dict[str, Any]) -> object:
         if function == "components.read":
             return {"units": self._units(name), "machine": {}}
-        if function == "fence.read":
+        if function == "etcd.fence.read":
             machines = filter(None, map(self._at, request["addresses"]))
             found = {
                 m.host.address: [x[: -len(".service")] for x in (ETCD, APISERVER) if x in m.units] for m in machines
             }
             return {"running": {address: names for address, names in found.items() if names}}
-        if function != "restore.read":
+        if function != "etcd.restore.read":
             self._did(f"{function} {name}")
-        if function == "fence.block":
+        if function == "etcd.fence.block":
             self.fences[name] = request["addresses"]
             return {}
-        if function == "restore.swap":
+        if function == "etcd.restore.swap":
             running = (each for each in self.machines.values() if each.units & {ETCD, APISERVER})
             self.harm += [f"the data of {name} was swapped while {each.host.name} ran" for each in running]
-        return getattr(restore, function.partition(".")[2])(**request)
+        return getattr(restore, function.rpartition(".")[2])(**request)
 
     def _texts(self, name: str) -> dict[str, str]:
         """Return the files with settings by path."""

@@ -10,7 +10,7 @@ from scaler.plan.plan import Plan
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.app.restore.survey import Survey
+    from scaler.app.restore.survey import HostSurvey
     from scaler.facts.snapshots import Snapshot
     from scaler.model.etcd_data import Restore, RestoreRecord
     from scaler.model.inventory import Cluster, Host
@@ -27,7 +27,7 @@ class EarlierRestores(NamedTuple):
     last: Restore | None
 
     def to_continue(
-        self, found: Survey, snapshot: Snapshot | None, masters: Sequence[Host], members: Sequence[Host]
+        self, found: HostSurvey, snapshot: Snapshot | None, masters: Sequence[Host], members: Sequence[Host]
     ) -> tuple[Restore | None, str]:
         """Return the last restore if it has exactly these hosts and this snapshot, and the phase that all reached."""
         last = self.last
@@ -42,7 +42,7 @@ class EarlierRestores(NamedTuple):
         # The records of a restore that failed late stay, also after etcd has got more members.
         return (last, "swapped") if found.voters <= len(members) else (None, "")
 
-    def is_half_done(self, cluster: Cluster, found: Survey) -> bool:
+    def is_half_done(self, cluster: Cluster, found: HostSurvey) -> bool:
         """Return whether starting the members is not enough: the last restore lacks a member's data, or a removal."""
         if self.last is None:
             return bool(self.unfinished and found.outsiders)
@@ -50,7 +50,7 @@ class EarlierRestores(NamedTuple):
         return bool(found.outsiders) or not lost.isdisjoint(self.last.fenced)
 
 
-def find(cluster: Cluster, found: Survey) -> EarlierRestores:
+def find(cluster: Cluster, found: HostSurvey) -> EarlierRestores:
     """Read the journals; a record can be finished although its run was killed before the journal's end."""
     runs = history.runs(cluster.name)
     interrupted = [run for run in runs[-1:] if run.status == "interrupted"]

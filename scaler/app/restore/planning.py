@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
-    from scaler.app.restore.survey import Survey
+    from scaler.app.restore.survey import HostSurvey
     from scaler.app.session import Session
     from scaler.facts.snapshots import Snapshot
     from scaler.install.masters import Group
@@ -98,7 +98,7 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
     return prepare(session, request, progress=progress)
 
 
-def _has_quorum(session: Session, found: Survey) -> GuardError:
+def _has_quorum(session: Session, found: HostSurvey) -> GuardError:
     cluster = session.cluster
     hints = ["to go back to a snapshot, add --snapshot FILE", "for other faults: scaler status"]
     for command, group in (("remove-master", cluster.masters), ("remove-etcd", cluster.etcd)):
@@ -111,8 +111,8 @@ def _has_quorum(session: Session, found: Survey) -> GuardError:
 
 def _restore(
     session: Session,
-    found: Survey,
-    chosen: source.Source,
+    found: HostSurvey,
+    chosen: source.DataSource,
     snapshot: Snapshot | None,
     masters: Sequence[Host],
     members: Sequence[Host],
@@ -143,7 +143,7 @@ def _restore(
     )
 
 
-def _can_start(found: Survey, name: str) -> bool:
+def _can_start(found: HostSurvey, name: str) -> bool:
     """Return whether a member runs or has its data; an empty one could found another cluster."""
     outsider = any(each.name == name for each in found.outsiders)
     return not outsider and (found.states[name].has_leader or any(each.name == name for each in found.survivors))
@@ -165,7 +165,7 @@ def _needs_tool(session: Session, state: survey.HostState) -> bool:
     return True
 
 
-def _must_have_room(found: Survey, restore: Restore, snapshot: Snapshot | None) -> None:
+def _must_have_room(found: HostSurvey, restore: Restore, snapshot: Snapshot | None) -> None:
     files = {name: each for name in restore.members if (each := found.states[name].files)}
     size = snapshot.path.stat().st_size if snapshot else files[restore.source].size_bytes
     for name, each in files.items():
@@ -176,7 +176,7 @@ def _must_have_room(found: Survey, restore: Restore, snapshot: Snapshot | None) 
             )
 
 
-def _plan(session: Session, found: Survey, restore: Restore, done: str, warnings: Sequence[str]) -> Plan:
+def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warnings: Sequence[str]) -> Plan:
     cluster = session.cluster
     serving = [found.states[name].host for name in dict.fromkeys((*restore.masters, *restore.members))]
     lost = [host for host in found.lost if host.address in restore.fenced]
@@ -229,10 +229,11 @@ def _with_balancers(session: Session, plan: Plan) -> Plan:
     return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": session.skipped_balancers})
 
 
-def _must_set_etcd_servers(session: Session, found: Survey, restore: Restore) -> None:
+def _must_set_etcd_servers(session: Session, found: HostSurvey, restore: Restore) -> None:
+    setting = host_files.UnitSetting(ETCD_SERVERS, "https://")
     for state in (found.states[name] for name in restore.masters if name not in restore.rebuilt):
         paths = state.installed.files[APISERVER]
-        if not host_files.setting_changes(session.ssh, state.host, paths, host_files.Setting(ETCD_SERVERS, "https://")):
+        if not host_files.setting_changes(session.ssh, state.host, paths, setting):
             raise PreflightError(
                 f"{state.host.name}: none of {', '.join(paths)} sets --etcd-servers",
                 hint=f"set it in the unit or in its environment file; {UNCHANGED}",

@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.app.restore.survey import Survey, Survivor
+    from scaler.app.restore.survey import HostSurvey, Survivor
     from scaler.facts.snapshots import Snapshot
     from scaler.model.etcd_data import DataSummary
     from scaler.model.inventory import Cluster
 
 
-class Source(NamedTuple):
+class DataSource(NamedTuple):
     """The way of a restore, the member that has its data, and that data; without them, the members have quorum."""
 
     way: Literal["start", "survivor", "snapshot"]
@@ -53,14 +53,14 @@ def read_snapshot(cluster: Cluster, path: Path) -> Snapshot:
     return snapshot
 
 
-def choose(cluster: Cluster, survey: Survey, snapshot: Snapshot | None, *, may_start: bool) -> Source:
+def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, may_start: bool) -> DataSource:
     """Return the source; raises PreflightError if no member has data and no snapshot is named."""
     if snapshot:
-        return Source("snapshot", "", snapshot.data, tuple(_snapshot_warnings(cluster, survey, snapshot)))
+        return DataSource("snapshot", "", snapshot.data, tuple(_snapshot_warnings(cluster, survey, snapshot)))
     voting = [each for each in survey.survivors if _is_listed(each)]
     warnings = tuple(_member_warnings(survey))
     if may_start and survey.has_quorum:
-        return Source("start")
+        return DataSource("start")
     if not voting or not voting[0].data.uid:
         raise PreflightError(
             "\n".join(["no member of etcd that answers has the cluster's data", *warnings]),
@@ -74,8 +74,8 @@ def choose(cluster: Cluster, survey: Survey, snapshot: Snapshot | None, *, may_s
                 hint="check for expired certificates (scaler certs renew), a full disk, and firewalls on port 2380; "
                 f"see the state of each member: scaler status; {UNCHANGED}",
             )
-        return Source("start", voting[0].name, voting[0].data, warnings)
-    return Source("survivor", voting[0].name, voting[0].data, warnings)
+        return DataSource("start", voting[0].name, voting[0].data, warnings)
+    return DataSource("survivor", voting[0].name, voting[0].data, warnings)
 
 
 def _is_listed(survivor: Survivor) -> bool:
@@ -83,7 +83,7 @@ def _is_listed(survivor: Survivor) -> bool:
     return any(member.id == survivor.log.member_id for member in survivor.data.members)
 
 
-def _member_warnings(survey: Survey) -> Iterator[str]:
+def _member_warnings(survey: HostSurvey) -> Iterator[str]:
     for name, state in survey.states.items():
         if state.files and not (state.files.data and state.files.log):
             yield (
@@ -104,7 +104,7 @@ def _snapshot_hint(cluster: Cluster) -> str:
     return f"run the same command with {option}; {UNCHANGED}"
 
 
-def _snapshot_warnings(cluster: Cluster, survey: Survey, snapshot: Snapshot) -> Iterator[str]:
+def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot) -> Iterator[str]:
     """Yield what the members have and the snapshot lacks; refuse one of a cluster that only shares the CA."""
     data, record, newest = snapshot.data, snapshot.record, next(iter(survey.survivors), None)
     same_data = newest is not None and newest.data.uid == data.uid

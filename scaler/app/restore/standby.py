@@ -17,7 +17,7 @@ from scaler.steps.restore.fence import must_be_silent
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from scaler.app.restore.survey import Survey
+    from scaler.app.restore.survey import HostSurvey
     from scaler.app.session import Session
     from scaler.install.masters import Group
     from scaler.model.inventory import Cluster, Host
@@ -32,7 +32,7 @@ class Roles(NamedTuple):
     warnings: list[str]
 
 
-def assign_roles(session: Session, found: Survey, named: Sequence[str], progress: Callable[[str], None]) -> Roles:
+def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], progress: Callable[[str], None]) -> Roles:
     """Return the masters and members that answer; a group without any gets a host, which is added to ``found``."""
     cluster, blank = session.cluster, {name for name, state in found.states.items() if state.is_blank}
     groups: dict[Group, Sequence[Host]] = {"masters": cluster.masters, "etcd": cluster.etcd}

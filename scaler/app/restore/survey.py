@@ -52,7 +52,7 @@ class Survivor(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Survey:
+class HostSurvey:
     """The hosts that answer, by name, and those that are permanently ``lost``.
 
     ``survivors`` are the members of the etcd cluster with the highest revision, the newest log first. ``outsiders``
@@ -86,7 +86,7 @@ def read_host(session: Session, host: Host, *, member: bool) -> HostState:
     return HostState(host, installed, etcd_data.read_files(session.ssh, host, installed.member), has_leader)
 
 
-def take(session: Session, dead: Sequence[str]) -> Survey:
+def take(session: Session, dead: Sequence[str]) -> HostSurvey:
     """Read all masters and members; raises PreflightError unless exactly the ``dead`` ones are lost."""
     cluster = session.cluster
     hosts, members = {h.name: h for h in (*cluster.masters, *cluster.etcd)}, {host.name for host in cluster.etcd}
@@ -119,7 +119,7 @@ def take(session: Session, dead: Sequence[str]) -> Survey:
         )
     lost = tuple(known[name] for name in named)
     must_be_silent(session.ssh, [each.host for each in states.values()], {host.address: host.name for host in lost})
-    return Survey(states, lost, survivors, outsiders, len(voters))
+    return HostSurvey(states, lost, survivors, outsiders, len(voters))
 
 
 def lacks_unit(host: Host, component: str) -> PreflightError:

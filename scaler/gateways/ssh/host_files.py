@@ -41,7 +41,7 @@ _READ_BLOCK = f'[ -r "$0" ] && dd if="$0" bs={BLOCK} skip="$1" count=1 iflag=ful
 _WRITE_BLOCK = f'umask 077; base64 -d | dd of="$0" bs={BLOCK} seek="$1" iflag=fullblock status=none'
 
 
-class Setting(NamedTuple):
+class UnitSetting(NamedTuple):
     """A flag with its value, and the environment variable that may stand for it."""
 
     flag: str
@@ -87,13 +87,13 @@ def replace(ssh: Ssh, host: Host, change: FileChange, *, check: Sequence[str] = 
         raise StepError(f"{change.path} stays as it was: {cause(backwards)}")
 
 
-def setting_changes(ssh: Ssh, host: Host, paths: Iterable[str], setting: Setting) -> list[FileChange]:
+def setting_changes(ssh: Ssh, host: Host, paths: Iterable[str], setting: UnitSetting) -> list[FileChange]:
     """Return the change of each of a component's files that has ``setting``, also if it has that value already."""
     texts = {path: read(ssh, host, path) for path in paths}
     return [FileChange(path, texts[path], new) for path, new in setting_lines.with_changes(texts, *setting).items()]
 
 
-def write_setting(ssh: Ssh, host: Host, paths: Iterable[str], setting: Setting) -> None:
+def write_setting(ssh: Ssh, host: Host, paths: Iterable[str], setting: UnitSetting) -> None:
     """Change ``setting`` in those of a component's files that have it, without a restart."""
     for change in setting_changes(ssh, host, paths, setting):
         if change.new != change.old:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 T = TypeVar("T", bound=Value)
 # The exit status of a shell for a program that does not exist.
 _NOT_FOUND = 127
-_IMPORT = re.compile(r"^from scaler\.facts\.scripts\.(\w+) import ", re.MULTILINE)
+_IMPORT = re.compile(r"^from scaler\.facts\.scripts\.([\w.]+) import ", re.MULTILINE)
 _LOADER = """\
 import sys
 sys.path[:] = [path for path in sys.path if path]  # without the login's directory
@@ -39,7 +39,7 @@ for name, source in SOURCES:
     exec(compile(source, name + ".py", "exec"), module.__dict__)
     module.TIMEOUT_FACTOR = FACTOR
     getattr(module, "VERDICTS", {}).update(VERDICTS)
-result = getattr(module, sys.argv[1].partition(".")[2])(**json.loads(REQUEST))
+result = getattr(module, sys.argv[1].rpartition(".")[2])(**json.loads(REQUEST))
 sys.stdout.write(json.dumps(result) + "\\n")
 sys.stdout.flush()
 os._exit(0)  # without waiting for a thread that hangs
@@ -49,13 +49,13 @@ os._exit(0)  # without waiting for a thread that hangs
 @cache
 def _sources(script: str) -> dict[str, str]:
     """Return the text of ``script`` by name, after those of the scripts that it imports from."""
-    text = files("scaler").joinpath("facts", "scripts", f"{script}.py").read_text(encoding="utf-8")
+    text = files("scaler").joinpath("facts", "scripts", script.replace(".", "/") + ".py").read_text(encoding="utf-8")
     return {name: source for each in _IMPORT.findall(text) for name, source in _sources(each).items()} | {script: text}
 
 
 def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
     """Call ``function``, like ``running.read``, with ``request`` as its keyword arguments; its result is the output."""
-    sources = list(_sources(function.partition(".")[0]).items())
+    sources = list(_sources(function.rpartition(".")[0]).items())
     values = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\nFACTOR = {factor()}"
 
     def run_with(verdicts: Mapping[str, str]) -> SshResult:

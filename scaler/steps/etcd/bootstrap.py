@@ -15,5 +15,5 @@ if TYPE_CHECKING:
 
 def end_bootstrap(ssh: Ssh, host: Host, paths: Iterable[str] = ("/etc/etcd/etcd.conf",)) -> None:
     """Set initial-cluster-state to ``existing`` in the files ``paths``; etcd reads it only when it has no data."""
-    setting = host_files.Setting("initial-cluster-state", "existing", "ETCD_INITIAL_CLUSTER_STATE")
+    setting = host_files.UnitSetting("initial-cluster-state", "existing", "ETCD_INITIAL_CLUSTER_STATE")
     host_files.write_setting(ssh, host, paths, setting)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from scaler.errors import IntegrityError, StepError
 from scaler.facts import etcd_data
-from scaler.facts.scripts.restore import PROGRAM_SECONDS, SNAPSHOT, SOURCE, WORK
+from scaler.facts.scripts.etcd.restore import PROGRAM_SECONDS, SNAPSHOT, SOURCE, WORK
 from scaler.gateways.local.store import Binary
 from scaler.gateways.ssh import host_files, host_script
 from scaler.model.base import Value
@@ -74,10 +74,10 @@ def member_on(context: StepContext, host: Host) -> InstalledMember:
 
 
 def run_script(context: StepContext, host: Host, function: str, model: type[T], failed: str, **request: object) -> T:
-    """Call a function of ``facts/scripts/restore.py`` for the member on ``host``."""
+    """Call a function of ``facts/scripts/etcd/restore.py`` for the member on ``host``."""
     request["place"] = member_on(context, host).place
     return host_script.read(
-        context.ssh, host, f"restore.{function}", request, model, failed=failed, timeout=2 * PROGRAM_SECONDS
+        context.ssh, host, f"etcd.restore.{function}", request, model, failed=failed, timeout=2 * PROGRAM_SECONDS
     )
 
 

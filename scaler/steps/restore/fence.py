@@ -74,7 +74,7 @@ class FenceLostHosts(FixedDescription, NoUndo):
             if host in masters and host.name not in restore.rebuilt and restore.way != "start":
                 urls = ",".join(client_url(each) for each in sorted(members, key=lambda each: each != host))
                 paths = installed_on(context, host).files[APISERVER]
-                host_files.write_setting(context.ssh, host, paths, host_files.Setting(ETCD_SERVERS, urls))
+                host_files.write_setting(context.ssh, host, paths, host_files.UnitSetting(ETCD_SERVERS, urls))
 
         if failures := failures_on(hosts, fence):
             return failures

@@ -387,4 +387,4 @@ def test_every_command_has_a_row_or_a_reason() -> None:
     excused = {name for names in WITHOUT_A_ROW.values() for name in names.split(", ")}
     assert set(map(command_in, lines)) == OPTIONS.keys() - excused
     with_dead = {command_in(line) for line in lines if "--dead" in line}
-    assert with_dead == {name for name, options in OPTIONS.items() if "--dead" in options}
+    assert with_dead == {name for name, options in OPTIONS.items() if "--dead" in options} - excused

@@ -58,7 +58,7 @@ def test_a_fenced_host_is_named_while_it_runs(cluster: RestorableCluster) -> Non
     fenced.write(cluster.context.cluster, {"10.0.0.8": "m8", "10.0.0.2": "reused"})
     assert messages(collect(cluster)) == []
     running = SshResult(0, json.dumps({"running": {"10.0.0.8": ["etcd"]}}), "")
-    cluster.fakes.ssh.programs.insert(0, lambda _, argv, __: running if argv[-1] == "fence.read" else None)
+    cluster.fakes.ssh.programs.insert(0, lambda _, argv, __: running if argv[-1] == "etcd.fence.read" else None)
     assert messages(collect(cluster)) == [naming("m8", "10.0.0.8", "etcd")]
 
 

@@ -126,7 +126,7 @@ def snapshots(plane: FakeControlPlane) -> list[str]:
 
 def test_a_snapshot_is_here_under_the_runs_name(plane: FakeControlPlane) -> None:
     assert snapshot.SNAPSHOT_ETCD.apply(plane.context, [M2]) == {}
-    assert snapshots(plane) == [f"etcd-{plane.context.run}-m2.db"]
+    assert snapshots(plane) == [f"etcd-{plane.context.run}-m2.db{suffix}" for suffix in ("", ".json")]
     assert plane.context.snapshots.stat().st_mode & 0o777 == 0o700
 
 
@@ -140,6 +140,7 @@ def test_of_snapshots_the_newest_are_kept(plane: FakeControlPlane) -> None:
         "etcd-20260102-000000-aaaa-m9.db",
         "etcd-20260103-000000-aaaa-m9.db",
         f"etcd-{plane.context.run}-m2.db",
+        f"etcd-{plane.context.run}-m2.db.json",
         "mine.db",
     ]
 

@@ -11,7 +11,7 @@ import struct
 from typing import Any, Dict, Iterator, Optional, Set, Tuple
 
 from scaler.facts.scripts.common import CERTIFICATE, Json
-from scaler.facts.scripts.etcd_log import fields
+from scaler.facts.scripts.etcd.log import fields
 
 _MAGIC = 0xED0CDAED
 _BRANCH, _LEAF = 1, 2
@@ -25,7 +25,7 @@ _OBJECT = re.compile(
 _LEASE = re.compile(rb"/leases/kube-(system|node-lease)/")
 
 
-class Database:
+class DatabaseFile:
     """The buckets of a file. A damaged file raises ValueError, IndexError or struct.error."""
 
     def __init__(self, content: mmap.mmap) -> None:
@@ -74,11 +74,11 @@ def _is_valid(meta: bytes) -> bool:
 
 
 @contextlib.contextmanager
-def _opened(path: str, *, write: bool = False) -> Iterator[Database]:
+def _opened(path: str, *, write: bool = False) -> Iterator[DatabaseFile]:
     with open(path, "r+b" if write else "rb") as file:
         try:
             with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_WRITE if write else mmap.ACCESS_READ) as content:
-                yield Database(content)
+                yield DatabaseFile(content)
         except (struct.error, LookupError, OverflowError, RecursionError, TypeError):
             raise ValueError("its content is damaged") from None
 

@@ -14,8 +14,8 @@ import time
 from typing import Any, Callable, Dict, Iterator, List, Optional, Tuple
 
 from scaler.facts.scripts.common import SYSTEM_PATH, Json, digest, output, read_text
-from scaler.facts.scripts.etcd_database import raise_revision, summarize
-from scaler.facts.scripts.etcd_log import commit_all, read_log
+from scaler.facts.scripts.etcd.database import raise_revision, summarize
+from scaler.facts.scripts.etcd.log import commit_all, read_log
 from scaler.facts.scripts.timeouts import limit_text, scaled
 
 # Below the data directory, which may be a mount point: data is only renamed.

@@ -1,0 +1,1 @@
+"""Scripts that read and restore the data of an etcd member, and fence lost members."""
