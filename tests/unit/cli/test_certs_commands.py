@@ -200,7 +200,7 @@ def test_a_node_that_is_not_ready_is_a_warning_and_a_kubelet_that_does_not_answe
     cluster = build(masters=1)
     cluster.fakes.kube.add_node("w1", address="10.0.0.41", ready=False)
     cluster.fakes.clock.sleep(1)
-    assert ["w1" in each for each in renew("w1", "--all")["warnings"]] == [True]
+    assert renew("w1", "--all")["warnings"] == [naming("w1", "not Ready"), naming("runs on", "instead")]
     cluster.fakes.kube.kubelet_fails = lambda _: "tls: internal error"
     assert list(renew("w2", "--all", code=9)["failed"]) == ["w2"]
 
