@@ -77,7 +77,7 @@ def uid_in(path: Path) -> str:
 def verify(path: Path) -> Snapshot:
     """Read a snapshot; raises InputError if there is no such file, and IntegrityError if it is damaged."""
     if not path.is_file():
-        hint = "name one of the .db files that scaler snapshot or etcdctl has saved; nothing was changed"
+        hint = "name the .db file of a snapshot of etcd; nothing was changed"
         raise InputError(f"{path}: {'not a file' if path.exists() else 'no such file'}", hint=hint)
     hint = "use another snapshot, or unpack this one if it is compressed; nothing was changed"
     try:
