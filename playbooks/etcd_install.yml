@@ -18,6 +18,7 @@
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"
         receipt: /var/lib/scaler/etcd.json
         wipe: "{{ _filled.etcd }}"
+        sent_ahead: "{{ scaler_sending is defined }}"
         claim: "{{ scaler_claim | default({}) }}"
         run: "{{ scaler_run | default(omit) }}"
         users: "{{ _etcd_bundle.users }}"

@@ -12,6 +12,7 @@
       scaler_bundle:
         store: "{{ scaler_model.store }}"
         receipt: "/var/lib/scaler/{{ scaler_receipt }}.json"
+        sent_ahead: "{{ scaler_sending is defined }}"
         claim: "{{ scaler_claim }}"
         wipe: "{{ _filled[scaler_receipt] + scaler_model.wipe }}"
         directories: "{{ scaler_model.directories }}"

@@ -30,6 +30,7 @@
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"
         receipt: /var/lib/scaler/master.json
         wipe: "{{ _filled.master }}"
+        sent_ahead: "{{ scaler_sending is defined }}"
         claim: "{{ scaler_claim | default({}) }}"
         run: "{{ scaler_run | default(omit) }}"
         users: "{{ _etcd_bundle.users if etcd_wanted else [] }}"

@@ -50,6 +50,7 @@
     - name: Copy the worker's binaries and images to the host's cache
       scaler_bundle:
         state: cached
+        sent_ahead: true
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"
         files: >-

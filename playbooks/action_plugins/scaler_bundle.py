@@ -35,18 +35,6 @@ _KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"
 _RESULTS = "/run/scaler"
 _HEADER = "# Written by scaler"
-_CACHE = "/var/cache/scaler"
-# Prints each digest that has a file neither in the cache nor at its destination, and whether there is a libzstd. The
-# login's user writes the archive.
-_PREPARE = """
-sent=$1 cache=$2; shift 2; echo
-for file in /usr/lib64/libzstd.so.1 /usr/lib/*/libzstd.so.1; do [ ! -e "$file" ] || echo zstd; done
-while [ $# -gt 0 ]; do
-  [ -e "$cache/$1" ] || [ -e "$2" ] || { echo "$1"; missing=1; }
-  shift 2
-done
-[ -z "$missing" ] || { rm -rf "$sent" && mkdir -m 700 "$sent" && chown "${SUDO_UID:-0}" "$sent"; }
-"""
 _DEFAULTS: dict[str, Any] = {"mode": "0644", "owner": "root", "group": "root", "secret": False, "units": []}
 
 
@@ -61,13 +49,11 @@ class ActionModule(HostModule):
         digests = read_manifest(Path(manifest)) if manifest else {}
         blobs: dict[str, Path] = {}
         wanted = [dict(entry) for entry in args.pop("files", []) if entry.get("when", True)]
-        if args.get("state") in {"cached", "sent"}:
+        if args.get("state") == "cached":
             wanted = [entry for entry in wanted if "binary" in entry]
         if any("legacy" in entry for entry in wanted):
             variables = {**variables, profiles.VARIABLE: self._profile(variables)}
         args["files"] = [self._file(entry, variables, store, digests, blobs) for entry in wanted]
-        if args.get("state") == "sent":
-            return {"changed": not self._task.check_mode and self._send_ahead(args["files"], blobs)}
         if args.pop("sent_ahead", False):
             args["sent"] = SENT_AHEAD
             wait_until_sent(str(variables.get("scaler_sending", "")))
@@ -204,16 +190,6 @@ class ActionModule(HostModule):
         remote = self._connection._shell.join_path(self._make_tmp_path(), "payload.tar")  # noqa: SLF001 - ActionBase's own API
         self._transfer_file(_packed(blobs, zstd=zstd), remote)
         return str(remote)
-
-    def _send_ahead(self, files: list[dict[str, Any]], blobs: dict[str, Path]) -> bool:
-        """Send the ``blobs`` that the host does not seem to have to SENT_AHEAD; return whether there are any."""
-        words = [SENT_AHEAD, _CACHE, *(word for file in files for word in (file["sha256"], file["dest"]))]
-        listed = self._shell(_PREPARE, *words).split()
-        missing = {digest: blobs[digest] for digest in listed if digest in blobs}
-        if missing:
-            self._transfer_file(_packed(missing, zstd="zstd" in listed), f"{SENT_AHEAD}/payload.new")
-            self._shell('mv "$1/payload.new" "$1/$(cat /proc/sys/kernel/random/boot_id).tar"', SENT_AHEAD)
-        return bool(missing)
 
     def _shell(self, script: str, *arguments: str) -> str:
         done = self._low_level_execute_command(shlex.join(["sh", "-c", script, "sh", *arguments]))

@@ -16,7 +16,6 @@ description:
     without a copy and a notice, and is replaced only as its C(edit) says, which the action plugin sets.
   - With O(state=cached) nothing is put in place. The binaries among O(files) are kept in C(/var/cache/scaler), each by
     its SHA-256, for a later O(state=present) that then need not be sent them; nothing else stays there.
-  - With O(state=sent) the action plugin only sends the binaries, for a later O(state=present) with O(sent).
   - A change continues when the connection is lost. It runs in its own unit, one at a time on a host. A second
     request with the same O(operation) returns the stored result.
 options:
@@ -29,8 +28,7 @@ options:
   owners: {description: 'For new directories that do not belong to root, {owner, group} by path', type: dict,
            default: {}}
   payload: {description: Archive on the host with what was missing, type: str}
-  sent: {description: 'Directory that may have an archive that was sent ahead; with present it is used, and removed',
-         type: str}
+  sent: {description: 'Directory that may have binaries that were sent ahead; they are used, and removed', type: str}
   receipt: {description: Where the receipt is kept, type: str, default: /var/lib/scaler/receipt.json}
   claim: {description: The cluster and node that own the bundle; absent refuses other owners, type: dict, default: {}}
   wipe: {description: 'Directories that the units fill. With present their state is recorded, with absent what was added
@@ -250,13 +248,17 @@ class Bundle(Staging):
         lacking = [digest for digest in wanted if not in_cache(digest)]
         old = sorted(path for path in CACHE.iterdir() if path.name not in wanted) if CACHE.is_dir() else []
         # Files that a worker already has in place need not be sent for the cache.
-        self.local_digests = {digest for digest in lacking if digest_of(wanted[digest]) == digest}
+        self.local_digests = {
+            digest for digest in lacking if wanted[digest].is_file() and digest_of(wanted[digest]) == digest
+        }
         missing = self.missing_digests(lacking)
         changed = bool(lacking or old)
         names = [str(wanted[digest]) for digest in lacking] + [str(path) for path in old]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
         if self.module.check_mode:
             self.module.exit_json(changed=changed, **answer)
+        if not changed:
+            self.remove_archives()
         if missing or not changed:
             self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
         self.operation.outlive()
@@ -266,7 +268,7 @@ class Bundle(Staging):
         self.module.exit_json(changed=True, **answer)
 
     def fill_cache(self, lacking: Dict[str, Path]) -> int:
-        """Add each binary in ``lacking`` to the cache atomically; return the size of the archives in bytes."""
+        """Add each binary in ``lacking`` to the cache atomically; return the size of the archive in bytes."""
         common = {"mode": "0644", "owner": "root", "group": "root"}
         entries = [{"dest": str(CACHE / digest), "sha256": digest, **common} for digest in lacking]
         try:

@@ -1,42 +1,49 @@
-"""Read binaries from the archives that the controller sends."""
+"""Read binaries from the archive that the controller sends, and from the files that were sent ahead."""
 
 import contextlib
+import os
 import tarfile
 import zlib
-from typing import Dict, Iterator, List, NamedTuple
+from typing import Dict, Iterator, NamedTuple, Optional
 
 import scaler_zstd
+from scaler_digests import BLOCK
 
 PACKED_BLOCK = 1 << 16
 
 
 class Member(NamedTuple):
-    """The position of a compressed file in an archive."""
+    """The position of a binary in a file; ``compression`` is zst, gz or empty."""
 
-    archive: str
+    path: str
     offset: int
     size: int
-    zstd: bool
+    compression: str
 
 
-def members_of(archives: List[str]) -> Dict[str, Member]:
-    """Return the files in ``archives`` that this host can unpack, by digest; an archive that is cut off has none."""
+def members_of(archive: Optional[str], directory: Optional[str]) -> Dict[str, Member]:
+    """Return the binaries that this host can unpack, by digest; an archive that is cut off has none."""
     found = []
-    for path in reversed(archives):
-        with contextlib.suppress(tarfile.TarError), tarfile.open(path, mode="r:") as archive:
-            found += [(path, each) for each in archive]
+    if directory and os.path.isdir(directory):
+        found += [(each.name, each.path, 0, each.stat().st_size) for each in os.scandir(directory)]
+    if archive and os.path.exists(archive):
+        with contextlib.suppress(tarfile.TarError), tarfile.open(archive, mode="r:") as members:
+            found += [(each.name, archive, each.offset_data, each.size) for each in members]
     return {
-        each.name.partition(".")[0]: Member(path, each.offset_data, each.size, each.name.endswith(".zst"))
-        for path, each in found
-        if not each.name.endswith(".zst") or scaler_zstd.library()
+        name.partition(".")[0]: Member(path, offset, size, name.partition(".")[2])
+        for name, path, offset, size in found
+        if not name.endswith(".zst") or scaler_zstd.library()
     }
 
 
 def unpack(member: Member) -> Iterator[bytes]:
     """Yield the decompressed blocks of ``member``, up to the first damaged block."""
-    with open(member.archive, "rb") as source, contextlib.suppress(zlib.error):
+    with open(member.path, "rb") as source, contextlib.suppress(zlib.error):
         source.seek(member.offset)
-        if member.zstd:
+        if not member.compression:
+            yield from iter(lambda: source.read(BLOCK), b"")
+            return
+        if member.compression == "zst":
             yield from scaler_zstd.decompress(source, member.size)
             return
         inflater = zlib.decompressobj(16 + zlib.MAX_WBITS)

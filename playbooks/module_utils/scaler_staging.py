@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Callable, Dict, Iterable, Iterator, List, NoReturn, Set, Tuple
 
-from scaler_archives import members_of, unpack
+from scaler_archives import Member, members_of, unpack
 from scaler_digests import BLOCK
 from scaler_files import target_of
 from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
@@ -54,15 +54,14 @@ class Staging:
         self.module.fail_json(msg="\n".join([message, *self.notices]), **more)
         raise SystemExit(1)
 
-    def archives(self) -> List[str]:
-        """Return the archives on this host that may have binaries of this bundle."""
+    def members(self) -> Dict[str, Member]:
+        """Return the binaries that have arrived on this host, by digest."""
         sent = self.module.params["sent"]
-        # An archive that was sent ahead is not flushed, so it counts only until the next boot.
-        paths = [self.module.params["payload"], sent and os.path.join(sent, f"{read(BOOT_ID).strip()}.tar")]
-        return [path for path in paths if path and os.path.exists(path)]
+        # Files that were sent ahead are not flushed, so they count only until the next boot.
+        return members_of(self.module.params["payload"], sent and os.path.join(sent, read(BOOT_ID).strip()))
 
     def remove_archives(self) -> None:
-        """Remove the archives, also one that has not arrived completely."""
+        """Remove the archive, and all that was sent ahead."""
         if self.module.params["payload"]:
             remove(Path(self.module.params["payload"]))
         if self.module.params["sent"]:
@@ -72,7 +71,7 @@ class Staging:
         """Return the ``digests`` of the binaries that the controller has to send."""
         if self.module.params["payload"]:
             return []
-        return sorted(set(digests) - self.local_digests - set(members_of(self.archives())))
+        return sorted(set(digests) - self.local_digests - set(self.members()))
 
     def create_accounts(self) -> None:
         """Create the missing system groups and users."""
@@ -111,9 +110,9 @@ class Staging:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
 
     def stage_binaries(self, files: List[Dict[str, Any]], installed: Dict[str, Path]) -> int:
-        """Stage ``files`` in parallel from the cache, ``installed`` files or archives; return the archives' size."""
+        """Stage ``files`` in parallel from the cache, ``installed`` files or sent ones; return the archive's size."""
         try:
-            members = members_of(self.archives())
+            members = self.members()
             lacking = [file["dest"] for file in files if file["sha256"] not in {*self.local_digests, *members}]
             if lacking:
                 self.fail(f"the archive lacks {', '.join(lacking)}")
@@ -133,7 +132,7 @@ class Staging:
                 digests = list(pool.map(fill, files))
             for file, digest in zip(files, digests):
                 self.check_digest(file, digest)
-            return sum(map(os.path.getsize, self.archives()))
+            return os.path.getsize(self.module.params["payload"]) if self.module.params["payload"] else 0
         finally:
             self.remove_archives()
 

@@ -160,6 +160,8 @@ class Change:
                 f"not changed, since the confirmed plan did not name them: {', '.join(sorted(others))}",
                 hint="run the same command again",
             )
+        if self.first_plan and isinstance(plan, Plan):
+            plan = plan.with_sources_among({*self.first_plan.named_hosts, *self.first_plan.file_sources.values()})
         self.must_allow(session, plan)
         plan = plan.model_copy(update={"allow_untested": self.command.allow_untested})
         tracker, committer = self.check_inventory(session, plan)

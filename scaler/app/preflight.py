@@ -12,8 +12,8 @@ from scaler.app import addresses, host_checks
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.routes import site_routes
+from scaler.facts.scripts.transfer.elf import glibc_needed
 from scaler.gateways.inventory import fenced
-from scaler.gateways.local.elf import glibc_needed
 from scaler.gateways.ssh import on_each
 from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
@@ -125,7 +125,7 @@ def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerMode
 def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | None) -> dict[str, str]:
     """Return the glibc that each program of the model needs, or containerd and runc from the store."""
     if model:
-        return {path: glibc_needed(binaries.directory() / each.sha256) for path, each in model.programs.items()}
+        return {path: needs.glibc for path, each in model.programs.items() if (needs := binaries.needs(each))}
     settings, masters = session.cluster.settings, session.installer.masters
     files = (
         worker_binaries(settings.for_host(host))
@@ -137,7 +137,7 @@ def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | No
         if binary.component in {"containerd", "containerd-static", "runc"}:
             # A file that is missing is reported when the store is verified.
             with suppress(ScalerError):
-                found = glibc_needed(session.store.path(binary))
+                found = glibc_needed(str(session.store.path(binary)))
                 needed[binary.component] = max(needed.get(binary.component, ""), found, key=versions.parts)
     return needed
 

@@ -15,6 +15,7 @@ from scaler.gateways.kube import node_metadata
 from scaler.gateways.ssh import on_each
 from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
+from scaler.install.transfer import HostFile, from_store
 from scaler.install.workers import node_ca
 from scaler.model import edited_files, setting_lines
 from scaler.pki import bundles
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.kube import Kube
-    from scaler.gateways.local.store import Binary
+    from scaler.gateways.local.store import Binary, Store
     from scaler.gateways.ssh import Ssh, https
     from scaler.install.credentials import Names
     from scaler.install.workers import PlanningSession, Progress
@@ -132,6 +133,10 @@ class MasterInstaller(ABC):
     @abstractmethod
     def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
         """Describe the files that a new host gets."""
+
+    @abstractmethod
+    def binaries(self, cluster: Cluster, store: Store, host: Host, group: Group) -> Sequence[HostFile]:
+        """Return the binaries that the new ``host`` gets, without those of its node."""
 
     @abstractmethod
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
@@ -273,6 +278,13 @@ class TemplateMasters(MasterInstaller):
             f"Install {names}, with the host's own certificates, configuration and units.",
             "Verify that its serving certificates have all names and addresses that clients use.",
         ]
+
+    def binaries(self, cluster: Cluster, store: Store, host: Host, group: Group) -> Sequence[HostFile]:
+        """Return the binaries of etcd, of the control plane, or of both."""
+        settings = cluster.settings.for_host(host)
+        files = etcd_binaries(settings) if group == "etcd" else master_binaries(settings)
+        has_member = group == "etcd" or cluster.own_etcd
+        return from_store(store, [each for each in files if has_member or each.component != "etcd"])
 
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
         """Issue the credentials once in a run; return ``etcd_config`` with the configured or the inherited quota."""

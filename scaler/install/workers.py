@@ -13,6 +13,7 @@ from scaler import assets
 from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
+from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import kubeconfig, nodes, resources
 from scaler.gateways.kube.watch import Watcher
@@ -23,6 +24,7 @@ from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
+from scaler.install.transfer import HostFile, from_store
 from scaler.model import profiles, versions
 from scaler.model.endpoints import first_ipv6
 from scaler.model.node_marks import Marks
@@ -39,7 +41,7 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock, SystemClock
     from scaler.gateways.kube import JsonObject, Kube
     from scaler.gateways.local.store import Store
-    from scaler.gateways.ssh import ParamikoSsh, Ssh
+    from scaler.gateways.ssh import ParamikoSsh, RetryingSsh, Ssh
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState, Node
     from scaler.model.worker_model import WorkerModel
@@ -47,8 +49,6 @@ if TYPE_CHECKING:
 
     Progress = Callable[[str], None]
 
-# The module scaler_bundle checks this directory for each file, by SHA-256, before the file is sent.
-CACHE = "/var/cache/scaler"
 SIGN_SECONDS = 20.0
 API_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
 # The key in a run's measures for the earliest expiry, in Unix time, of the certificates that the cluster signed.
@@ -86,7 +86,7 @@ class JoinContext(Protocol):
     run: str
     cluster: Cluster
     kube: Kube
-    ssh: Ssh
+    ssh: RetryingSsh
     clock: Clock
     masters: list[Host]
     measures: dict[str, Any]
@@ -155,6 +155,10 @@ class WorkerInstaller(ABC):
         """Return the playbook that fills a host's cache, and its variables."""
 
     @abstractmethod
+    def prefetch_files(self, store: Store, settings: Settings) -> Sequence[HostFile]:
+        """Return the files for the cache of a host with ``settings``."""
+
+    @abstractmethod
     def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
         """Return whether a prefetch would change nothing on ``host``."""
 
@@ -197,8 +201,8 @@ class NodeInstaller(ABC):
         """Describe the files and units that a node gets."""
 
     @abstractmethod
-    def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
-        """Return the ``store``, the ``files`` and any ``manifest`` of the binaries that ``host`` gets."""
+    def binaries(self, context: JoinContext, host: Host) -> Sequence[HostFile]:
+        """Return the binaries and images that ``host`` gets."""
 
     @abstractmethod
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
@@ -272,6 +276,10 @@ class TemplateWorkers(WorkerInstaller):
     def prefetch_playbook(self) -> tuple[str, dict[str, Any]]:
         """Return the playbook, which takes its files from the roles."""
         return "prefetch.yml", {}
+
+    def prefetch_files(self, store: Store, settings: Settings) -> Sequence[HostFile]:
+        """Return the store's worker binaries."""
+        return from_store(store, worker_binaries(settings))
 
     def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
         """Check the cache, and that the container runtime is installed."""
@@ -372,13 +380,12 @@ class TemplateNodes(NodeInstaller):
         roles = [role for role in roles_of(self.playbook) if not idle.get(role)]
         return [f"Install {_binaries(settings)}.", f"Configure and start: {', '.join(roles)}."]
 
-    def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
+    def binaries(self, context: JoinContext, host: Host) -> Sequence[HostFile]:
         """Return the store's worker binaries, without destinations: only the roles know them."""
         settings = context.cluster.settings.for_host(host)
         if self._inherited_variables.get("kube_proxy_mode") == "none":
             settings = settings.model_copy(update={"kube_proxy_mode": "none"})
-        files = [{"dest": "", "binary": binary.path} for binary in worker_binaries(settings)]
-        return {"store": context.store.root, "manifest": settings.binaries_manifest, "files": files}
+        return from_store(context.store, worker_binaries(settings))
 
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
         """Return the variables of the roles."""

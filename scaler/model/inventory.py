@@ -217,6 +217,8 @@ class Settings(WrittenValue):
     admin_kubeconfig: Path
     binaries: str = "https://dl.k8s.io/release"
     binaries_manifest: Path
+    peer_transfer: bool = True
+    peer_transfer_port: Port = 10270
     known_hosts: Path
     master_is_worker: bool = False
     prepare_hosts: bool = False

@@ -268,6 +268,8 @@ class Plan(AnyPlan):
     identities: dict[NodeName, RecordedIdentity] = Field(
         default={}, validation_alias="seen", serialization_alias="seen"
     )
+    # The running worker that serves binaries and images to new hosts, by architecture.
+    file_sources: dict[str, NodeName] = Field(default={}, exclude_if=lambda sources: not sources)
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
@@ -296,6 +298,10 @@ class Plan(AnyPlan):
     def named_hosts(self) -> set[str]:
         """Return the names of the plan's hosts and candidates."""
         return {*(host.name for host in self.hosts), *self.candidates}
+
+    def with_sources_among(self, names: Collection[str]) -> Plan:
+        """Return the plan without those of its ``file_sources`` that are not among ``names``."""
+        return self.model_copy(update={"file_sources": {a: n for a, n in self.file_sources.items() if n in names}})
 
     def allows(self, name: str, effect: Effect) -> bool:
         """Return whether the host called ``name`` is a candidate for ``effect``."""

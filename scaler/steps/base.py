@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ansible.playbooks import HostRun, Playbooks
     from scaler.gateways.etcd import Etcd
     from scaler.gateways.local.store import Store
-    from scaler.gateways.ssh import Ssh
+    from scaler.gateways.ssh import RetryingSsh
     from scaler.install.installer import Installer
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
@@ -46,7 +46,7 @@ class StepContext(RunContext):
 
     cluster: Cluster
     plan: Plan
-    ssh: Ssh
+    ssh: RetryingSsh
     playbooks: Playbooks
     installer: Installer
     store: Store
@@ -190,7 +190,12 @@ def run_playbook(
 def _measure(context: StepContext, done: dict[str, HostRun]) -> None:
     for result in done.values():
         for task in result.results.values():
-            context.measures["payload_bytes"] = context.measures.get("payload_bytes", 0) + task.get("payload_bytes", 0)
+            add_measure(context, "payload_bytes", task.get("payload_bytes", 0))
+
+
+def add_measure(context: StepContext, name: str, amount: int) -> None:
+    """Add ``amount`` to the run's measure ``name``."""
+    context.measures[name] = context.measures.get(name, 0) + amount
 
 
 def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:

@@ -9,6 +9,7 @@ from scaler.app.control_plane import addition, balancer_checks, balancer_files, 
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.load_balancers.checks import with_checks
 from scaler.errors import InputError, PreflightError
+from scaler.plan import file_sources
 from scaler.plan import membership as rows
 from scaler.plan.membership import RowKind
 from scaler.plan.recipes import add_etcd, add_master, member_lists
@@ -114,6 +115,7 @@ def plan_new_masters(
         build=snapshot.build,
         addresses=addresses_of(session.cluster.settings.api_host),
     )
+    plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)
     plan = preflight.with_preparation(session, plan, snapshot.findings)
     if balancers := [plan.host(name) for name in plan.hosts_of("adds-balancer")]:
         grown = session.cluster.model_copy(update={"masters": (*session.cluster.masters, *plan.hosts)})

@@ -14,6 +14,7 @@ from scaler.gateways.parallel import Threads
 from scaler.install.reference import binaries
 from scaler.model import logins, versions
 from scaler.model.summaries import host_list
+from scaler.plan import file_sources
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeBuild, NodeState
 from scaler.plan.refused import must_be_possible
@@ -161,6 +162,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     plan = add_node.plan(
         session.cluster, state, hosts, warnings=warnings, existing=existing.existing_nodes, build=build, to_boot=to_boot
     )
+    plan = file_sources.add_to_plan(session.cluster, state, plan)
     plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
     return plan.model_copy(update={"marks": kept_marks.read(session.kube, joining)})
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.ssh import host_script, on_each
+from scaler.plan import file_sources
 from scaler.plan.recipes import prefetch as recipe
 
 if TYPE_CHECKING:
@@ -69,7 +70,8 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     lacking = [host for host in accepted if results[host.name] is False]
     present = [host.name for host in accepted if results[host.name] is True]
     left_out = [f"{name} is left out: {why}" for name, why in refused.items()]
-    return PrefetchPlan(recipe.plan(session.cluster, lacking, present=present, warnings=left_out), refused)
+    plan = recipe.plan(session.cluster, lacking, present=present, warnings=left_out)
+    return PrefetchPlan(file_sources.add_to_plan(session.cluster, None, plan), refused)
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

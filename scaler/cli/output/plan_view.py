@@ -66,6 +66,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     _print([f"Command: {reboots.command}"] if reboots and reboots.command else [])
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         _section("Changes on existing hosts:", _changes(plan, plan.steps, cluster, verbose=verbose))
+        _print(_transfer(plan, cluster))
     later = plan.candidates if isinstance(plan, Plan) else {}
     _print([f"Not changed{' by this run' if later else ''}: {plan.untouched}"] if plan.untouched else [])
     _section("This command may make these changes in further runs, without a prompt:", candidates.describe(later))
@@ -187,6 +188,14 @@ def _hosts(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
     if sizing and reasons:
         yield from [f"  {sizing.short} more should leave, and cannot"] if sizing.short else []
         yield from (f"  {line}" for line in sizing.staying)
+
+
+def _transfer(plan: Plan, cluster: Cluster) -> Iterator[str]:
+    """Yield which hosts serve binaries and images to others."""
+    new = plan.hosts_of("adds-node", "installs-member", "prefetches")
+    servers = [*plan.file_sources.values(), *(["the new hosts, to each other"] if new[1:] else [])]
+    if servers and cluster.settings.peer_transfer:
+        yield f"Binaries and images are served on port {cluster.settings.peer_transfer_port} by: {'; '.join(servers)}"
 
 
 def _preparations(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:

@@ -2,5 +2,5 @@
 
 ``gateways.ssh.host_script`` sends a script together with the scripts that it imports, and calls one of its functions.
 The request is that function's keyword arguments, and the result is printed as JSON. Only ``renewal``, ``prepare``,
-``etcd.restore`` and ``etcd.fence`` change the host.
+``transfer.agent``, ``etcd.restore`` and ``etcd.fence`` change the host.
 """

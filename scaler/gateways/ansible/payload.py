@@ -1,4 +1,4 @@
-"""Pack binaries for a host: a tar archive of compressed files, each named by the SHA-256 of its content."""
+"""Pack binaries for a host: compressed files, each named by the SHA-256 of its content, or a tar archive of them."""
 
 from __future__ import annotations
 
@@ -19,21 +19,29 @@ from scaler.gateways.local.places import cache_dir
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-# On a host: the directory of the archive that is sent before a worker is installed.
+# On a host: the files that are kept for a later join, and those that arrive just before an installation.
+CACHE = "/var/cache/scaler"
 SENT_AHEAD = "/var/cache/scaler-sent"
 _GZIP = 16 + zlib.MAX_WBITS
 
 
+def compress(binaries: Mapping[str, Path], *, host_has_zstd: bool) -> list[Path]:
+    """Return the compressed files of ``binaries``, by digest; raises IntegrityError if one has another content."""
+    suffix = _suffix(host_has_zstd=host_has_zstd)
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        return list(pool.map(lambda digest: _compressed(binaries[digest], digest, suffix), sorted(binaries)))
+
+
 def pack(binaries: Mapping[str, Path], directory: Path, *, host_has_zstd: bool) -> Path:
     """Return the archive of ``binaries``, by digest; the processes that share ``directory`` make it once for all."""
-    digests, suffix = sorted(binaries), ".zst" if host_has_zstd and zstd.library() else ".gz"
-    target = directory / f"{hashlib.sha256(''.join(digests).encode()).hexdigest()}{suffix}.tar"
+    name = hashlib.sha256("".join(sorted(binaries)).encode()).hexdigest()
+    target = directory / f"{name}{_suffix(host_has_zstd=host_has_zstd)}.tar"
     with (directory / "payload.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not target.exists():
             new = target.with_suffix(".new")
-            with ThreadPoolExecutor(os.cpu_count()) as pool, tarfile.open(new, mode="w", dereference=True) as archive:
-                for path in pool.map(lambda digest: _compressed(binaries[digest], digest, suffix), digests):
+            with tarfile.open(new, mode="w", dereference=True) as archive:
+                for path in compress(binaries, host_has_zstd=host_has_zstd):
                     archive.add(path, arcname=path.name, filter=_anonymous)
             new.replace(target)
     return target
@@ -44,6 +52,10 @@ def wait_until_sent(lock: str) -> None:
     if lock:
         with Path(lock).open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH)
+
+
+def _suffix(*, host_has_zstd: bool) -> str:
+    return ".zst" if host_has_zstd and zstd.library() else ".gz"
 
 
 def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
@@ -57,6 +69,8 @@ def _compressed(path: Path, digest: str, suffix: str) -> Path:
     target = cache_dir() / "packed" / f"{digest}{suffix}"
     if target.exists():
         return target
+    if not path.is_file():
+        raise IntegrityError(f"{path} is neither on the host nor on this machine; run the same command again")
     target.parent.mkdir(parents=True, exist_ok=True)
     found = hashlib.sha256()
     descriptor, temporary = tempfile.mkstemp(dir=target.parent, prefix=".new.")

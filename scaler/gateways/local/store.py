@@ -13,6 +13,7 @@ import threading
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
+from urllib.parse import urlsplit
 
 from scaler.errors import InputError, IntegrityError, ScalerError
 from scaler.gateways.local import releases, text
@@ -32,6 +33,7 @@ _ENTRIES = (
     re.compile(rf"\\?{_DIGEST}\s+\*?(?P<path>\S.*)"),
     re.compile(rf"\\?SHA(?:2-)?256 ?\((?P<path>.+)\) ?= ?{_DIGEST}", re.IGNORECASE),
 )
+_LOOPBACK = re.compile(r"(.+\.)?localhost|127\.[\d.]+|::1")
 
 __all__ = ["CACHE_VARIABLE", "Binary", "Store", "add_digests", "cache_dir", "read_manifest"]
 
@@ -88,6 +90,12 @@ class Store:
                 hint=f"add the published digests: {self._adds}; "
                 f"or add the line '<sha256>  {binary.path}' from a source you trust",
             ) from None
+
+    def url_for_hosts(self, binary: Binary) -> str:
+        """Return ``binary`` on the inventory's mirror; empty without one, or if only this machine can use it."""
+        url = urlsplit(self._remote or "")
+        only_here = url.username or url.query or _LOOPBACK.fullmatch(url.hostname or "localhost")
+        return "" if only_here or self._from_releases else f"{self._remote}/{binary.release_path}"
 
     def here(self, binary: Binary) -> Path | None:
         """Return the verified file of ``binary``; None if it has no digest, or is not on this machine yet."""

@@ -22,6 +22,7 @@ from scaler.gateways.clock import retry
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.known_hosts import keys_of
 from scaler.gateways.ssh.shared import SharedClients, is_open, isolated
+from scaler.gateways.ssh.stream import ChannelStream
 from scaler.gateways.timeouts import HINT, Exact, limit_text, scaled
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
+    from scaler.gateways.ssh.stream import Stream
     from scaler.model.inventory import Connection, Host
 
 CONNECT_TIMEOUT = 8.0
@@ -101,10 +103,11 @@ class Ssh(Protocol):
         """Run ``argv`` as root on ``host``."""
 
 
-class KnowingSsh(Ssh, Protocol):
-    """SSH with the names of the hosts that accepted a login."""
+class StreamingSsh(Ssh, Protocol):
+    """SSH that can also keep a command running."""
 
-    answered: set[str]
+    def open(self, host: Host, argv: Sequence[str]) -> Stream:
+        """Start ``argv`` as root on ``host``; raises UnreachableError if it does not start."""
 
 
 class SshFiles(Ssh, Protocol):
@@ -112,6 +115,12 @@ class SshFiles(Ssh, Protocol):
 
     def fetch(self, host: Host, path: str, target: Path) -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically."""
+
+
+class KnowingSsh(StreamingSsh, SshFiles, Protocol):
+    """SSH with the names of the hosts that accepted a login."""
+
+    answered: set[str]
 
 
 def fingerprint(key: paramiko.PKey) -> str:
@@ -184,7 +193,7 @@ class _Client(paramiko.SSHClient):
             raise (_ChannelRefusedError if transport.is_active() else _NoChannelError)(_why(e)) from e
         channel.settimeout(timeout and scaled(timeout))
         channel.exec_command(command)
-        return channel.makefile_stdin("wb", -1), channel.makefile("r", -1), channel.makefile_stderr("r", -1)
+        return channel.makefile_stdin("wb", -1), channel.makefile("rb", -1), channel.makefile_stderr("r", -1)
 
 
 class _Refuse(paramiko.MissingHostKeyPolicy):
@@ -233,12 +242,7 @@ class ParamikoSsh:
         """
         line, before = _as_root(host.connection, argv)
         try:
-            try:
-                writer, reader, errors = self._start(host, line, timeout)
-            except _NoChannelError:
-                # No command was started. The connection may be broken without an error: try once with a new one.
-                self._forget(host)
-                writer, reader, errors = self._start(host, line, timeout)
+            writer, reader, errors = self._start(host, line, timeout)
             _send(writer, before + stdin)
             out = reader.read().decode(errors="replace")
             err = errors.read().decode(errors="replace")
@@ -263,6 +267,18 @@ class ParamikoSsh:
         if host.connection.needs_sudo and result.status == 1 and "\nsudo:" in f"\n{result.err}":
             raise _no_root(host, result.err)
         return result._replace(out=out)
+
+    def open(self, host: Host, argv: Sequence[str]) -> Stream:
+        """Start ``argv`` as root on ``host``; raises UnreachableError if it does not start."""
+        line, before = _as_root(host.connection, argv)
+        try:
+            writer, reader, _ = self._start(host, line, _STREAM_SECONDS)
+        except (paramiko.SSHException, OSError, EOFError) as e:
+            self._forget(host)
+            raise UnreachableError(f"{host.name}: no command begins there: {_why(e)}") from e
+        stream = ChannelStream(host.name, writer, reader, _BEGIN)
+        stream.write(before.encode())
+        return stream
 
     def fetch(self, host: Host, path: str, target: Path) -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically.
@@ -312,6 +328,14 @@ class ParamikoSsh:
         self._jumps.close()
 
     def _start(self, host: Host, line: str, timeout: float) -> tuple[Any, Any, Any]:
+        try:
+            return self._start_once(host, line, timeout)
+        except _NoChannelError:
+            # No command was started. The connection may be broken without an error: try once with a new one.
+            self._forget(host)
+            return self._start_once(host, line, timeout)
+
+    def _start_once(self, host: Host, line: str, timeout: float) -> tuple[Any, Any, Any]:
         """Start ``line``; on a new connection if the present one is full, which stays open for its commands."""
         for _ in range(_CONNECTIONS):
             with suppress(_ChannelRefusedError):
@@ -568,6 +592,14 @@ class RetryingSsh:
         except UnreachableError:
             self._ssh.answered.discard(host.name)
             raise
+
+    def open(self, host: Host, argv: Sequence[str]) -> Stream:
+        """Start ``argv`` as root on ``host``, without a retry."""
+        return self._ssh.open(host, argv)
+
+    def fetch(self, host: Host, path: str, target: Path) -> None:
+        """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
+        self._ssh.fetch(host, path, target)
 
 
 def run_with_retries(

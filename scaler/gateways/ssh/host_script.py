@@ -23,7 +23,8 @@ from scaler.model.base import Value
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.gateways.ssh import Ssh, SshResult
+    from scaler.gateways.ssh import Ssh, SshResult, StreamingSsh
+    from scaler.gateways.ssh.stream import Stream
     from scaler.model.inventory import Host
 
 T = TypeVar("T", bound=Value)
@@ -53,16 +54,27 @@ def _sources(script: str) -> dict[str, str]:
     return {name: source for each in _IMPORT.findall(text) for name, source in _sources(each).items()} | {script: text}
 
 
-def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
-    """Call ``function``, like ``running.read``, with ``request`` as its keyword arguments; its result is the output."""
+def _program(function: str, request: Mapping[str, object], verdicts: Mapping[str, str]) -> str:
     sources = list(_sources(function.rpartition(".")[0]).items())
     values = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\nFACTOR = {factor()}"
+    return f"{values}\nVERDICTS = {verdicts!a}\n{_LOADER}"
 
-    def run_with(verdicts: Mapping[str, str]) -> SshResult:
-        program = f"{values}\nVERDICTS = {verdicts!a}\n{_LOADER}"
-        return ssh.run(host, [host.connection.python, "-", function], stdin=program, timeout=timeout)
 
-    return pinning.run_with_verdicts(run_with)
+def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
+    """Call ``function``, like ``running.read``, with ``request`` as its keyword arguments; its result is the output."""
+    argv = [host.connection.python, "-", function]
+    return pinning.run_with_verdicts(
+        lambda verdicts: ssh.run(host, argv, stdin=_program(function, request, verdicts), timeout=timeout)
+    )
+
+
+def start(ssh: StreamingSsh, host: Host, function: str, request: Mapping[str, object]) -> Stream:
+    """Like ``run``, for a function that goes on to read its standard input."""
+    program = _program(function, request, {}).encode()
+    loader = f"import sys; exec(sys.stdin.buffer.read({len(program)}))"
+    stream = ssh.open(host, [host.connection.python, "-c", loader, function])
+    stream.write(program)
+    return stream
 
 
 def read(

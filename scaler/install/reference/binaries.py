@@ -1,29 +1,41 @@
-"""Copy the programs of running hosts to scaler's cache, where each file is named by its SHA-256."""
+"""Inspect the programs of running hosts, and copy them to scaler's cache, where each file is named by its SHA-256."""
 
 from __future__ import annotations
 
 import secrets
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 from scaler.errors import IntegrityError, PreflightError, ScalerError
+from scaler.facts.scripts.transfer import elf
 from scaler.gateways.local.digests import digest_of
-from scaler.gateways.local.files import sha256
+from scaler.gateways.local.files import sha256, write_atomically
 from scaler.gateways.local.places import cache_dir
-from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
+from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, host_script, on_each
+from scaler.install.transfer import HostFile
+from scaler.model.base import Value
 from scaler.model.names import ARCHITECTURES
+from scaler.model.worker_model import Program
 from scaler.preflight import Finding
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
 
     from scaler.gateways.ssh import Ssh, SshFiles
     from scaler.model.inventory import Host
-    from scaler.model.worker_model import Program
 
-# Architectures by the field e_machine of an ELF header.
-_ELF_MACHINES = {b"\x3e\x00": "amd64", b"\xb7\x00": "arm64"}
+
+class ProgramNeeds(Value):
+    """The architecture and the oldest glibc that a program needs; each is empty if any will do."""
+
+    arch: str = ""
+    glibc: str = ""
+
+
+class _Inspected(Value):
+    programs: dict[str, ProgramNeeds]
 
 
 def directory() -> Path:
@@ -36,14 +48,46 @@ def has_copy(digest: str) -> bool:
     return digest_of(directory() / digest, cache_dir() / "digests.json") == digest
 
 
+def needs(program: Program) -> ProgramNeeds | None:
+    """Return what ``program`` needs; None if it was neither copied to this machine nor inspected on a host."""
+    copy = directory() / program.sha256
+    if copy.exists():
+        return ProgramNeeds(arch=elf.architecture(str(copy)), glibc=elf.glibc_needed(str(copy)))
+    with suppress(OSError, ValueError):
+        return ProgramNeeds.model_validate_json(copy.with_suffix(".needs").read_bytes())
+    return None
+
+
+def inspect_programs(ssh: Ssh, host: Host, programs: Mapping[str, Program]) -> None:
+    """Read on ``host``, which has ``programs``, what they need; that is done once for each SHA-256."""
+    if paths := [path for path, program in programs.items() if not needs(program)]:
+        failed = "its programs cannot be read"
+        found = host_script.read(ssh, host, "transfer.elf.read", {"paths": paths}, _Inspected, failed=failed)
+        directory().mkdir(parents=True, exist_ok=True)
+        for path in paths:
+            record = directory() / f"{programs[path].sha256}.needs"
+            write_atomically(record, found.programs[path].model_dump_json().encode())
+
+
 def architecture(programs: Mapping[str, Program]) -> str:
-    """Return the architecture of the copies of ``programs``; empty if this machine has none yet."""
-    for program in programs.values():
-        with suppress(OSError), (directory() / program.sha256).open("rb") as file:
-            header = file.read(20)
-            if header.startswith(b"\x7fELF") and header[18:] in _ELF_MACHINES:
-                return _ELF_MACHINES[header[18:]]
-    return ""
+    """Return the architecture of ``programs``; empty if it is not known yet."""
+    return next((each.arch for each in map(needs, programs.values()) if each and each.arch), "")
+
+
+def host_files(entries: Iterable[Mapping[str, Any]]) -> list[HostFile]:
+    """Return the binaries among the file ``entries`` of a bundle."""
+    return [
+        HostFile(each["sha256"], directory() / each["sha256"], each["dest"]) for each in entries if "binary" in each
+    ]
+
+
+def with_fetch(files: Iterable[HostFile], ssh: SshFiles, host: Host | None) -> list[HostFile]:
+    """Return ``files``; those that this machine lacks are copied from ``host`` when they are needed here."""
+
+    def fetch(file: HostFile) -> None:
+        fetch_programs(ssh, [host] if host else [], {file.dest: Program(sha256=file.digest)}, lambda _: None)
+
+    return [file if file.path.exists() else file._replace(fetch=partial(fetch, file)) for file in files]
 
 
 def architecture_errors(
@@ -69,7 +113,7 @@ def refused_logins(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Progr
     This check runs only if ``programs`` still have to be copied: preflight would report the failure after the slow
     copy.
     """
-    if all((directory() / program.sha256).exists() for program in programs.values()):
+    if all(map(needs, programs.values())):
         return []
     return [
         Finding(check=error.kind, host=name, message=error.message, remedy=error.hint)

@@ -29,6 +29,7 @@ from scaler.install.reference import (
     workers,
 )
 from scaler.install.reference.build import build
+from scaler.install.transfer import HostFile
 from scaler.install.workers import route_warnings
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.gateways.kube import Kube
-    from scaler.gateways.local.store import Binary
+    from scaler.gateways.local.store import Binary, Store
     from scaler.gateways.ssh import Ssh, https
     from scaler.install.masters import Addition, Group, Installation, RunPlaybook
     from scaler.install.reference.master import Part
@@ -172,6 +173,11 @@ class ReferenceMasters(MasterInstaller):
             f"Copy from {source.reference}, with the host's own address and etcd members: {', '.join(source.copied)}.",
             f"Issue from the same CAs, with the same subjects: {', '.join(source.issued)}.",
         ]
+
+    def binaries(self, cluster: Cluster, store: Store, host: Host, group: Group) -> Sequence[HostFile]:
+        """Return the reference's programs."""
+        programs = (each for part in self._reference.parts for each in part.setup.programs.items())
+        return [HostFile(digest, binaries.directory() / digest, path) for path, digest in programs]
 
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
         """Return the reference's files as a bundle."""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts.scripts.files import ACCEPT_RA
+from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
@@ -24,7 +25,6 @@ from scaler.install.reference.build import differences
 from scaler.install.reference.images import fetch_images, image_client
 from scaler.install.workers import (
     API_CLIENT_SIGNER,
-    CACHE,
     POD_CIDRS,
     NodeInstaller,
     TemplateWorkers,
@@ -42,7 +42,7 @@ from scaler.model.node_marks import Marks
 from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, request
-from scaler.plan import pod_cidrs
+from scaler.plan import file_sources, pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
 from scaler.preflight import as_text
@@ -55,6 +55,7 @@ if TYPE_CHECKING:
     from scaler.gateways.local.store import Store
     from scaler.gateways.ssh import Ssh
     from scaler.install.reference.worker import RunningWorker
+    from scaler.install.transfer import HostFile
     from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState, Node
@@ -168,6 +169,11 @@ class ModelWorkers(WorkerInstaller):
         """Return the playbook, with the model's programs."""
         return bundle.PLAYBOOK, bundle.cache_variables(stored.read(self._directory))
 
+    def prefetch_files(self, store: Store, settings: Settings) -> Sequence[HostFile]:
+        """Return the model's programs."""
+        del store, settings
+        return binaries.host_files(bundle.binary_files(stored.read(self._directory), {}))
+
     def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
         """Return whether the host's cache has exactly the model's programs."""
         del store, settings
@@ -254,10 +260,11 @@ class ModelNodes(NodeInstaller):
             *(f"Import the image {image}." for image in self._source.images),
         ]
 
-    def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
-        """Return the model's programs and images."""
-        del context, host
-        return {"store": binaries.directory(), "files": bundle.binary_files(self._model, self._source.images)}
+    def binaries(self, context: JoinContext, host: Host) -> Sequence[HostFile]:
+        """Return the model's programs and images; programs that planning has left on the running node are fetched."""
+        del host
+        files = binaries.host_files(bundle.binary_files(self._model, self._source.images))
+        return binaries.with_fetch(files, context.ssh, context.cluster.hosts().get(self._source.compared))
 
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
         """Return the model's bundle, with the routes to all other nodes and the masters that are in service."""
@@ -348,10 +355,16 @@ def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | Non
 def copy_from_node(
     session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
 ) -> FromModel:
-    """Copy programs and images from the ``running`` node, or else from a master that is a Ready node."""
+    """Copy images, and the programs that it will not serve itself, from the ``running`` node, or else from a master."""
     if running:
         source = session.cluster.hosts()[running.node.name]
-        binaries.fetch_programs(session.ssh, [source], model.programs, progress)
+        programs = dict(model.programs)
+        if file_sources.may_serve(session.cluster, source):
+            # New hosts get these from the node itself.
+            there = {path: each for path, each in programs.items() if running.setup.programs.get(path) == each.sha256}
+            binaries.inspect_programs(session.ssh, source, there)
+            programs = {path: each for path, each in programs.items() if path not in there}
+        binaries.fetch_programs(session.ssh, [source], programs, progress)
         images = _images(session, model, source, progress)
     else:
         masters = [host for host in session.cluster.masters if (node := state.node(host.name)) and node.ready]

@@ -181,7 +181,7 @@ SHARED_MAPPINGS = {
 }
 # These keys are left out: a run that resumes another reads them again, from the inventory and the cluster.
 LOCAL_KEYS = {
-    "plan": {"pods", "from_model", "from_master", "balancer_files", "follows", "restore", "databases"},
+    "plan": {"pods", "from_model", "from_master", "balancer_files", "follows", "restore", "databases", "file_sources"},
     "plan.endpoint": {"kubeconfigs", "restarts", "objects", "workloads", "local_files"},
     "plan.hosts": {"variables"},
     "plan.hosts.connection": {"user", "port", "key", "jump", "jump_user", "python"},

@@ -13,6 +13,7 @@ Tag = Literal[
     "adds-node",
     "uncordons-new-node",
     "installs-member",
+    "prefetches",
     "ends-membership",  # The host has left the cluster for good, even if a later step fails.
     "adds-to-inventory",
     "removes-from-inventory",
@@ -137,7 +138,9 @@ STEPS = {
     "apiserver_rehearsed": StepEntry(
         "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Prepare", "test-start the API server"
     ),
-    "hosts_prefetched": StepEntry("steps.workers.prefetch_hosts:PREFETCH_HOSTS", "Prepare", "copy binaries and images"),
+    "hosts_prefetched": StepEntry(
+        "steps.workers.prefetch_hosts:PREFETCH_HOSTS", "Prepare", "copy binaries and images", {"prefetches"}
+    ),
     "learner_added": StepEntry("steps.etcd.learner:ADD_LEARNER", "Join etcd", "add as a learner"),
     "learner_started": StepEntry("steps.etcd.learner:START_LEARNER", "Join etcd", "start"),
     "learner_caught_up": StepEntry("steps.etcd.promote:WAIT_FOR_LEARNER", "Join etcd", "catch up"),

@@ -16,7 +16,7 @@ def plan(addition: Plan, removal: Plan) -> Plan:
     of_removal = {
         name: getattr(removal, name) for name in ("removes_from", "dead", "drain", "identities", "pods", "to_standby")
     }
-    return addition.model_copy(
+    return addition.with_sources_among({*addition.file_sources.values()} - {*removal.dead}).model_copy(
         update={
             **of_removal,
             "change": CHANGE,

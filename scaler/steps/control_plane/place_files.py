@@ -9,6 +9,7 @@ from scaler.gateways.local.files import sha256
 from scaler.install.masters import Group, Installation, TemplateMasters
 from scaler.model import profiles
 from scaler.model.run_state import RunState
+from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, run_playbook, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.etcd.health import client_urls, peer_url
@@ -39,6 +40,7 @@ def install_hosts(
     group: Group | None = None,
     first: bool = False,
     start_seconds: int = 0,
+    staging: bool = False,
 ) -> Failures:
     """Install missing files on ``hosts`` and start the units ``run`` (None: all); a failure has the unit's log.
 
@@ -46,13 +48,16 @@ def install_hosts(
     every voting member except its own. ``group`` is by default the group to which the plan adds hosts. etcd's
     configuration is written only when ``INITIAL_CLUSTER`` has the members that it starts with; the ``first``
     member of a cluster starts with itself alone. If ``start_seconds`` is not 0, scaler waits for etcd's start for at
-    most that many seconds; the start then continues by itself.
+    most that many seconds; the start then continues by itself. The binaries are sent ahead for the ``first`` host,
+    and while ``staging`` others.
     """
     joins: Group = group or ("etcd" if context.plan.adds_to == "etcd" else "masters")
     # The first host of a cluster has no other to be built after.
     installer = TemplateMasters() if first else context.installer.masters
     context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in (etcd_servers or {}).items()}
     variables: dict[str, dict[str, Any]] = {}
+    if first or staging:
+        send_ahead.start(context, hosts, lambda host: installer.binaries(context.cluster, context.store, host, joins))
 
     def prepare(host: Host) -> None:
         if joins == "masters" and not first and host.name not in context[ETCD_SERVERS]:
@@ -72,7 +77,8 @@ def install_hosts(
 
     failures = failures_on(hosts, prepare)
     if prepared := without(hosts, failures):
-        failures |= run_playbook(context, installer.playbooks[joins], joins, prepared, variables)
+        run_on = send_ahead.install if first or staging else run_playbook
+        failures |= run_on(context, installer.playbooks[joins], joins, prepared, variables)
     return failures
 
 

@@ -12,6 +12,7 @@ from scaler.gateways.ssh import https, on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import choose
 from scaler.pki import names
+from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, must_run, without
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, reset_host
 
@@ -43,7 +44,7 @@ class MasterStaged:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
-        failures = install_hosts(context, hosts, [])
+        failures = install_hosts(context, hosts, [], staging=True)
         # New members are tested from each other too, and from those that an earlier run promoted.
         joining = without(context.plan.joining, failures) if _gets_member(context) else []
         members = list({host.name: host for host in (*context.cluster.etcd, *joining)}.values())
@@ -58,6 +59,7 @@ class MasterStaged:
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop the units and restore the host's previous state."""
         reset_host(context, host)
+        send_ahead.undo(context, host)
 
 
 def _gets_member(context: StepContext) -> bool:

@@ -13,12 +13,12 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import https
+from scaler.steps import send_ahead
 from scaler.steps.base import FixedDescription, failures_on, must_run, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_members
 from scaler.steps.load_balancers.backends import ca_of, serving_balancers
-from scaler.steps.workers import send_ahead
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -43,6 +43,7 @@ class ApiserverValidated(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the API servers and test them, in parallel."""
+        send_ahead.start_for_nodes(context, [host for host in hosts if _becomes_node(context, host)])
         lists = {host.name: other_members(context, host) for host in hosts}
         failures = install_hosts(context, hosts, [APISERVER], etcd_servers=lists)
 
@@ -57,9 +58,8 @@ class ApiserverValidated(FixedDescription):
                 context.installer.masters.end_test_start(context.ssh, host)
 
         failures |= failures_on(without(hosts, failures), test)
-        if not failures:
-            # Most of the time until these hosts become nodes is spent waiting for etcd.
-            send_ahead.start(context, [host for host in hosts if _becomes_node(context, host)])
+        # No host serves files once it is a member of etcd.
+        send_ahead.finish(context, hosts)
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:

@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.local.files import sha256
 from scaler.gateways.ssh import on_each
-from scaler.gateways.ssh.openssh import FORKS
 from scaler.install.installer import node_installer
+from scaler.steps import send_ahead
 from scaler.steps.base import run_playbook, without
-from scaler.steps.workers import send_ahead
 from scaler.steps.workers.issue_credentials import delete_used_token
 from scaler.steps.workers.network import pod_networks
 
@@ -39,24 +38,17 @@ class InstallNode:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the installer's playbook on all hosts in parallel."""
         installer = node_installer(context.plan)
+        send_ahead.start_for_nodes(context, hosts)
         # Some variables of a dual-stack node are read from its host.
         found = on_each(hosts, lambda host: installer.variables(context, host, hosts))
         failures = {name: each.with_hint for name, each in found.items() if isinstance(each, ScalerError)}
+        ready = without(hosts, failures)
         variables = {
-            host.name: own
-            | {
-                "scaler_claim": _claim(context, host),
-                "scaler_sending": context[send_ahead.SEND_LOCKS].get(host.name, ""),
-            }
-            for host in hosts
+            host.name: own | {"scaler_claim": _claim(context, host)}
+            for host in ready
             if not isinstance(own := found[host.name], ScalerError)
         }
-        # The playbook renders the files while the binaries are on their way, unless both need too many forks.
-        if 2 * len(hosts) > FORKS:
-            send_ahead.finish(context, hosts)
-        if variables:
-            failures |= run_playbook(context, installer.playbook, "workers", without(hosts, failures), variables)
-        send_ahead.finish(context, hosts)
+        failures |= send_ahead.install(context, installer.playbook, "workers", ready, variables)
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.
             delete_used_token(context, name)

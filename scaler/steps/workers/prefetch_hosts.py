@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install import installer
-from scaler.steps.base import NoUndo, run_playbook
+from scaler.steps import send_ahead
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -27,15 +28,15 @@ class PrefetchHosts(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the playbook on all hosts in parallel."""
+        workers, settings = context.installer.workers, context.cluster.settings
+        send_ahead.start(context, hosts, lambda host: workers.prefetch_files(context.store, settings.for_host(host)))
         return prefetch(context, "standby", hosts)
 
 
 def prefetch(context: StepContext, group: str, hosts: Sequence[Host]) -> Failures:
     """Fill the caches of ``hosts`` of ``group``; files that are already installed on a host are not sent to it."""
-    if not hosts:
-        return {}
     playbook, variables = context.installer.workers.prefetch_playbook()
-    return run_playbook(context, playbook, group, hosts, {host.name: variables for host in hosts})
+    return send_ahead.install(context, playbook, group, hosts, {host.name: variables for host in hosts})
 
 
 PREFETCH_HOSTS = PrefetchHosts()

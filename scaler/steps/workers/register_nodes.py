@@ -17,7 +17,8 @@ from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.workers import send_ahead, startup_taint
+from scaler.steps import send_ahead
+from scaler.steps.workers import startup_taint
 from scaler.steps.workers.keep_out import keep_out
 from scaler.steps.workers.readiness import watched_nodes
 from scaler.verify.objects import verification_namespace
@@ -60,7 +61,7 @@ class RegisterNodes:
         found = nodes(context.kube, names)
         existing = {node.name for node in found}
         missing = [host for host in hosts if host.name not in existing]
-        send_ahead.start(context, missing)
+        send_ahead.start_for_nodes(context, missing)
         # A run that was killed may have left its smoke-test namespace. Its tokens expire by themselves.
         runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in found} - {""}
         context.kube.delete(resources.NAMESPACES, [verification_namespace(run) for run in sorted(runs)])

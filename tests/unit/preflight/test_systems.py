@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from scaler.app import preflight
 from scaler.facts.scripts import system
 from scaler.gateways.local import releases
-from scaler.gateways.local.elf import glibc_needed
+from scaler.facts.scripts.transfer.elf import glibc_needed
 from scaler.install.binaries import worker_binaries
 from scaler.model.firewalld import Zone
 from scaler.model.state import NO_CLUSTER
@@ -175,14 +175,14 @@ def test_the_remedy_for_rhel_7_uses_yum() -> None:
 def test_the_glibc_of_a_program_is_the_one_that_objdump_shows() -> None:
     shown = subprocess.run(["objdump", "-p", "/bin/ls"], capture_output=True, text=True, check=True).stdout
     versions = [tuple(map(int, word[6:].split("."))) for word in shown.split() if word.startswith("GLIBC_2")]
-    assert glibc_needed(Path("/bin/ls")) == ".".join(map(str, max(versions)))
+    assert glibc_needed("/bin/ls") == ".".join(map(str, max(versions)))
 
 
 @fuzzing(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.binary(max_size=300))
 def test_a_damaged_program_needs_no_glibc(tmp_path: Path, rest: bytes) -> None:
     (tmp_path / "program").write_bytes(b"\x7fELF\x02\x01" + rest)
-    assert glibc_needed(tmp_path / "program") == ""
+    assert glibc_needed(str(tmp_path / "program")) == ""
 
 
 @pytest.mark.parametrize(

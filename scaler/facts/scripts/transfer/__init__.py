@@ -1,0 +1,1 @@
+"""Scripts that bring binaries and images to a host, and from there to other hosts."""

@@ -1,0 +1,46 @@
+"""Report the bytes of a transfer and the time that is left."""
+
+from __future__ import annotations
+
+import threading
+import time
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_EVERY_SECONDS = 1.0
+
+
+class Meter:
+    """Count bytes, also from several threads, and ``report`` them after ``what``, at most once a second."""
+
+    def __init__(self, what: str, report: Callable[[str], None], now: Callable[[], float] = time.monotonic) -> None:
+        self._what, self._report, self._now = what, report, now
+        self._guard = threading.Lock()
+        self._began = self._reported = 0.0
+        self.total = self.done = 0
+
+    def expect(self, size: int) -> None:
+        """Add ``size`` bytes to the total; the first call starts the clock."""
+        with self._guard:
+            if not self.total:
+                self._began = self._reported = self._now()
+            self.total += size
+
+    def add(self, size: int) -> None:
+        """Count ``size`` bytes as transferred."""
+        with self._guard:
+            self.done += size
+            now = self._now()
+            if not self.done or now - self._reported < _EVERY_SECONDS:
+                return
+            self._reported = now
+            left = max(0, self.total - self.done) * (now - self._began) / self.done
+            text = f"{self._what}: {self.done / 1e6:.0f} of {self.total / 1e6:.0f} MB, {_duration(left)} left"
+        self._report(text)
+
+
+def _duration(seconds: float) -> str:
+    minutes, rest = divmod(round(seconds), 60)
+    return f"{minutes} min {rest} s" if minutes else f"{rest} s"
