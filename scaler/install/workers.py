@@ -336,7 +336,7 @@ class TemplateNodes(NodeInstaller):
         keys = {host.name: new_key() for host in hosts}
         tokens = {name: (_random(6), _random(16)) for name in keys}
         requests = {name: f"scaler-{context.run}-kube-proxy-{name}-{_random(5)}" for name in keys}
-        objects = [_token(context, *tokens[name], self._token_minutes) for name in keys]
+        objects = []
         for name, key in keys.items():
             content, usages = (
                 request(key, CertificateSubject("system:kube-proxy")),
@@ -348,6 +348,7 @@ class TemplateNodes(NodeInstaller):
         context[TOKEN_IDS].update(identities)
         context.note({"tokens": identities})
         context.kube.apply([bootstrap_binding()])
+        context.kube.create(_token(context, *tokens[name], self._token_minutes) for name in keys)
         context.kube.create(objects)
         certificates = sign_requests(context, requests.values(), "kube-proxy's certificate")
         cas = {master: node_ca(settings, master=master) for master in (False, True)}

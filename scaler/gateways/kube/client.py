@@ -19,6 +19,7 @@ from scaler.gateways.kube import errors, resources, streams
 from scaler.gateways.kube.connection import ApiConnection
 from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
 from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
+from scaler.gateways.parallel import Threads
 from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.model.state import STARTUP_TAINT, ApiObject, ListPage
 
@@ -35,6 +36,8 @@ R = TypeVar("R")
 M = TypeVar("M", bound=ApiObject)
 
 PAGE_SIZE = 500
+# Requests for several objects are sent so many at a time, since each waits for up to three round trips.
+AT_ONCE = 8
 # An API server asks for pauses of up to 32 s.
 _THROTTLED_SECONDS, _LONGEST_PAUSE_SECONDS = 120.0, 32
 _JSON = "application/json"
@@ -135,7 +138,7 @@ class Kube:
         wanted, objects = list(names), list[JsonObject]()
         for each in map(self._resolve, _several(resource)):
             if wanted:
-                objects += filter(None, (self.find(each, name, namespace=namespace) for name in wanted))
+                objects += filter(None, _try_each(partial(self.find, each, namespace=namespace), wanted))
                 continue
             pages = self._pages(each, namespace, labels, fields, _METADATA if metadata_only else _JSON, limit)
             items = islice((item for page in pages for item in page["items"] or ()), limit)
@@ -191,7 +194,9 @@ class Kube:
             resource, namespace, name = self._identify(body)
             return self._json("POST", self._path(resource, namespace), f"create {resource} {name}", body, query=query)
 
-        return _try_each(create_one, objects)
+        # An object may need an earlier one, and concurrent writes to a ResourceQuota conflict.
+        bodies = list(objects)
+        return _try_each(create_one, bodies, AT_ONCE if all(each["kind"] == CSRS.kind for each in bodies) else 1)
 
     def apply(self, objects: Iterable[JsonObject]) -> None:
         """Create ``objects``, or patch those that exist; a key that an object leaves out is not removed."""
@@ -207,7 +212,7 @@ class Kube:
             changes = _replacing_ports(body) if strategic else body
             self.patch(resource, name, changes, namespace=namespace, strategic=strategic)
 
-        _try_each(apply_one, objects)
+        _try_each(apply_one, objects, 1)
 
     def replace(self, body: JsonObject, *, subresource: str = "") -> JsonObject:
         """Replace an object; raises ObjectChangedError if it no longer has the ``resourceVersion`` in ``body``."""
@@ -309,7 +314,7 @@ class Kube:
             names = [item["metadata"]["name"] for item in listed]
             self.delete(each, names, namespace=namespace, wait=wait, grace_seconds=grace_seconds)
 
-        _try_each(partial(delete_listed, wait=False), _several(resource))
+        _try_each(partial(delete_listed, wait=False), _several(resource), 1)
         if wait:
             _try_each(partial(delete_listed, wait=True), _several(resource))
 
@@ -532,16 +537,19 @@ def _replacing_ports(part: Any, key: str = "") -> Any:  # noqa: ANN401 - any JSO
     return part
 
 
-def _try_each(request: Callable[[T], R], subjects: Iterable[T]) -> list[R]:
+def _try_each(request: Callable[[T], R], subjects: Iterable[T], at_once: int = AT_ONCE) -> list[R]:
     """Send ``request`` for each subject, also after one was refused; then raise the first refusal."""
-    results, refusals = [], []
-    for subject in subjects:
-        try:
-            results.append(request(subject))
-        except errors.UnauthorizedError:
-            raise
-        except KubeError as e:
-            refusals.append(e)
+    results, refusals, waiting = [], [], iter(subjects)
+    while batch := list(islice(waiting, at_once)):
+        with Threads(at_once) as pool:
+            outcomes = [pool.submit(request, each).result if batch[1:] else partial(request, each) for each in batch]
+        for outcome in outcomes:
+            try:
+                results.append(outcome())
+            except errors.UnauthorizedError:
+                raise
+            except KubeError as e:
+                refusals.append(e)
     if refusals:
         raise refusals[0]
     return results

@@ -21,7 +21,7 @@ from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.known_hosts import keys_of
-from scaler.gateways.ssh.shared import SharedClients, is_open, isolated
+from scaler.gateways.ssh.shared import SharedClients, begin_command, is_open, isolated
 from scaler.gateways.ssh.stream import ChannelStream
 from scaler.gateways.timeouts import HINT, Exact, limit_text, scaled
 from scaler.model.endpoints import split_host_port
@@ -149,6 +149,9 @@ def _why(error: Exception, seconds: float | None = None) -> str:
 
 def _transport(raw: socket.socket | paramiko.Channel, **options: Any) -> paramiko.Transport:  # noqa: ANN401 - paramiko's
     """Return a transport whose own timeouts do not end a login before scaler's do."""
+    if isinstance(raw, socket.socket):
+        # A login or a command is several small packets: otherwise each waits for the acknowledgement of the one before.
+        raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     transport = paramiko.Transport(raw, **options)
     transport.banner_timeout = transport.handshake_timeout = transport.clear_to_send_timeout = scaled(BUSY_TIMEOUT)
     return transport
@@ -192,7 +195,7 @@ class _Client(paramiko.SSHClient):
                 raise _NoChannelError(f"no answer within {limit_text(self.seconds)}") from e
             raise (_ChannelRefusedError if transport.is_active() else _NoChannelError)(_why(e)) from e
         channel.settimeout(timeout and scaled(timeout))
-        channel.exec_command(command)
+        begin_command(channel, command)
         return channel.makefile_stdin("wb", -1), channel.makefile("rb", -1), channel.makefile_stderr("r", -1)
 
 
@@ -370,7 +373,7 @@ class ParamikoSsh:
                 password=password,
                 **_login(connection, client.seconds),
             )
-            _set_options(client)
+            _keep_alive(client)
             self.answered.add(host.name)
             _check_sudo_password(host, client)
         return client
@@ -380,7 +383,7 @@ class ParamikoSsh:
         client = _new_client(self._known_hosts, address, port, address, address)
         with _explained(client, where, address), _timed(client, where, CONNECT_TIMEOUT):
             client.connect(address, port=port, username=connection.jump_user, **_login(connection, CONNECT_TIMEOUT))
-            _set_options(client)
+            _keep_alive(client)
         return client
 
     def _through(self, host: Host, *, again: bool = True) -> paramiko.Channel | None:
@@ -428,12 +431,9 @@ def _jump_login(connection: Connection) -> tuple[object, ...]:
     return connection.jump, connection.jump_user, connection.key
 
 
-def _set_options(client: paramiko.SSHClient) -> None:
+def _keep_alive(client: paramiko.SSHClient) -> None:
     if transport := client.get_transport():
         transport.set_keepalive(5)
-        if isinstance(transport.sock, socket.socket):
-            # A command is several small packets: otherwise each waits for the acknowledgement of the one before.
-            transport.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
 def _as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:

@@ -6,13 +6,13 @@ import threading
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, cast
 
-from paramiko import SSHException
-from paramiko.common import cMSG_CHANNEL_CLOSE, cMSG_CHANNEL_EOF
+from paramiko import Message, SSHException
+from paramiko.common import cMSG_CHANNEL_CLOSE, cMSG_CHANNEL_EOF, cMSG_CHANNEL_REQUEST
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable
 
-    from paramiko import Channel, Message, SSHClient, Transport
+    from paramiko import Channel, SSHClient, Transport
 
 
 class SharedClients:
@@ -62,6 +62,20 @@ def isolated(channel: Channel) -> Channel:
     """Return ``channel``, changed so that its end cannot end the other channels of its connection."""
     channel.transport = cast("Transport", _UntilClosed(channel.get_transport()))
     return channel
+
+
+def begin_command(channel: Channel, command: str) -> None:
+    """Start ``command`` as paramiko does, but save the round trip for sshd's confirmation before its input is sent.
+
+    If sshd refuses the command, paramiko closes the channel.
+    """
+    request = Message()
+    request.add_byte(cMSG_CHANNEL_REQUEST)
+    request.add_int(channel.remote_chanid)
+    request.add_string("exec")
+    request.add_boolean(b=True)
+    request.add_string(command)
+    channel.transport._send_user_message(request)  # type: ignore[union-attr]  # noqa: SLF001 - channels call it
 
 
 class _UntilClosed:
