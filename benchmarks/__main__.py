@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmarks import large, masters, report, start, workers
+from benchmarks import large, masters, network, report, start, workers
 from benchmarks.bed import Bed
 from benchmarks.program import compile_sources
 from benchmarks.samples import RELEASE, ROOT, WORK, Recorder, Results
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 PAGE = ROOT / "docs" / "benchmarks.md"
-PARTS = ("start", "workers", "large", "masters")
+PARTS = ("start", "workers", "large", "masters", "network")
 _LAB = "bench"
 
 
@@ -66,12 +66,10 @@ def run_part(name: str, measure: Callable[[Recorder], None], *, trial: bool) -> 
 
 
 @contextmanager
-def _open_bed(given: argparse.Namespace, *, stays: bool) -> Iterator[Bed]:
-    # The part "large" needs a new worker and its peer.
-    count = max([*(given.workers if "workers" in given.parts else ()), *([2] if "large" in given.parts else ())])
+def _open_bed(given: argparse.Namespace, count: int, *options: str, stays: bool) -> Iterator[Bed]:
     bed = None
     try:
-        bed = Bed(given.lab or _LAB, count, create=not given.lab)
+        bed = Bed(given.lab or _LAB, count, *options, create=not given.lab)
         yield bed
     finally:
         if not stays:
@@ -93,11 +91,15 @@ def run_parts(given: argparse.Namespace) -> bool:
     compile_sources(ROOT)
     rounds, stays = given.rounds, bool(given.lab or given.keep)
     run("start", lambda recorder: start.measure(recorder, rounds))
-    if {"workers", "large"} & set(given.parts):
-        with _open_bed(given, stays=stays) as bed:
+    if "workers" in given.parts:
+        with _open_bed(given, max(given.workers), stays=stays) as bed:
             run("workers", lambda recorder: workers.measure(recorder, rounds, bed, sorted(set(given.workers))))
+    if "large" in given.parts:
+        # A new worker and its peer, and enough pod CIDRs.
+        with _open_bed(given, 2, "--set", "pod_cidr_node_mask=29", stays=stays) as bed:
             run("large", lambda recorder: large.measure(recorder, rounds, bed, given.nodes, restore=stays))
     run("masters", lambda recorder: masters.measure(recorder, rounds, release=not given.no_release, keep=given.keep))
+    run("network", lambda recorder: network.measure(recorder, rounds))
     return all(succeeded)
 
 

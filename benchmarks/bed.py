@@ -33,15 +33,14 @@ _IDLE = 0.6
 
 
 class Bed:
-    """The first workers of a lab, beside a master that runs."""
+    """The first workers of a lab, beside a master that runs; ``options`` are for ``lab up``."""
 
-    def __init__(self, name: str, workers: int, *, create: bool = False) -> None:
+    def __init__(self, name: str, workers: int, *options: str, create: bool = False) -> None:
         self.lab, self.scaler = Lab(name), Scaler(name)
         self.scaler.forget()
         if create:
             lab.down(name)
-            # All contenders find containerd on the hosts, as the plain playbook wants it.
-            self.scaler.run("lab", "up", "--name", name, "--workers", str(workers), "--with", "containerd=distribution")
+            self.scaler.run("lab", "up", "--name", name, "--workers", str(workers), *options)
         self.workers = tuple(host for host in lab.find_hosts(name) if role_of(host.name) == WORKER)[:workers]
         if len(self.workers) < workers:
             raise LabError(f"lab {name} has too few workers", hint=f"scaler lab up --name {name} --workers {workers}")

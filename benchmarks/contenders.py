@@ -155,7 +155,7 @@ def _inventory(bed: Bed, hosts: Sequence[LabMachine], work: Path, proxy: Path) -
 
 _SETTINGS = {
     *("cluster_name", "kubernetes_version", "api_endpoint", "pod_cidr", "cluster_dns", "cgroup_driver", "pause_image"),
-    *("images", "bin_dir", "pki_dir", "admin_kubeconfig"),
+    *("images", "bin_dir", "pki_dir", "admin_kubeconfig", "containerd_version", "runc_version", "cni_plugins_version"),
 }
 
 

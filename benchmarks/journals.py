@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 Event = dict[str, Any]
+PLANNING = "planning"
 
 
 def read(path: Path) -> list[Event]:
@@ -23,16 +24,23 @@ def done_at(events: Sequence[Event], step: str) -> float:
     return max(_at(event) for event in events if (event["kind"], event.get("step")) == ("step-done", step))
 
 
-def step_seconds(events: Sequence[Event]) -> dict[str, float]:
-    """Return how long each step took, with all its repetitions."""
-    began, seconds = dict[str, float](), dict[str, float]()
+def step_spans(events: Sequence[Event]) -> dict[str, list[tuple[float, float]]]:
+    """Return when each step began and was done, each time that it ran; PLANNING is all before the first step."""
+    began, spans = dict[str, float](), dict[str, list[tuple[float, float]]]()
     for event in events:
         step = event.get("step", "")
         if event["kind"] == "step-intent":
+            spans.setdefault(PLANNING, [(0, _at(event))])
             began.setdefault(step, _at(event))
         elif event["kind"] == "step-done" and step in began:
-            seconds[step] = round(seconds.get(step, 0) + _at(event) - began.pop(step), 2)
-    return seconds
+            spans.setdefault(step, []).append((began.pop(step), _at(event)))
+    return spans
+
+
+def step_seconds(events: Sequence[Event]) -> dict[str, float]:
+    """Return how long each step took, with all its repetitions."""
+    spans = step_spans(events).items()
+    return {step: round(sum(end - began for began, end in each), 2) for step, each in spans if step != PLANNING}
 
 
 def two_member_seconds(events: Sequence[Event]) -> float | None:

@@ -7,10 +7,10 @@ since not every kernel has netem. The hosts, and the rest of the benchmark, reac
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import signal
 import socket
-import struct
 import subprocess
 import sys
 import threading
@@ -25,11 +25,11 @@ from scaler.lab.layout import Lab
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
 MEGABITS = 50
 ROUND_TRIP_MS = 40
-_ALL_PROTOCOLS = 3
+_ALL_PROTOCOLS, _SO_RCVBUFFORCE = 3, 33
 _ETHERNET, _IPV4, _TCP, _SYN = 14, 0x0800, 6, 2
 
 
@@ -63,9 +63,9 @@ class Link:
                 self._waits[connection] = sent
         self.packets.append(Packet(at, len(frame), sent, request))
 
-    def traffic(self, began: float, ended: float) -> dict[str, float]:
-        """Return the bytes in each direction, and the round trips of all connections, between two Unix times."""
-        packets = [each for each in self.packets if began <= each.at < ended]
+    def traffic(self, spans: Sequence[tuple[float, float]] = ((0, math.inf),)) -> dict[str, float]:
+        """Return the bytes in each direction, and the round trips of all connections, in ``spans`` of Unix time."""
+        packets = [each for each in self.packets for began, ended in spans if began <= each.at < ended]
         return {
             "sent": sum(each.size for each in packets if each.sent),
             "received": sum(each.size for each in packets if not each.sent),
@@ -117,8 +117,8 @@ def _recording(link: Link, device: str) -> Iterator[None]:
                 link.record(time.time(), frame, sent=kind != socket.PACKET_OUTGOING)
 
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as listener:
-        # SO_RCVBUFFORCE: no packet is lost while this process waits for a processor.
-        listener.setsockopt(socket.SOL_SOCKET, 33, struct.pack("i", 64 << 20))
+        # No packet is lost while this process waits for a processor.
+        listener.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 64 << 20)
         listener.bind((device, _ALL_PROTOCOLS))
         listener.settimeout(0.2)
         thread = threading.Thread(target=record)
@@ -139,7 +139,7 @@ def main() -> None:
     with slow_link(given.lab) as link:
         began = time.time()
         status = subprocess.run([*link.prefix, *given.command], check=False).returncode
-        print(f"{time.time() - began:.1f} s, {link.traffic(began, time.time())}", file=sys.stderr)
+        print(f"{time.time() - began:.1f} s, {link.traffic()}", file=sys.stderr)
     raise SystemExit(status)
 
 

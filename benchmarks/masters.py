@@ -15,6 +15,8 @@ from scaler.lab.layout import Lab
 from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
     from benchmarks.samples import Recorder, Sample
 
 LAB = "bench-ha"
@@ -27,11 +29,19 @@ def measure(recorder: Recorder, rounds: int, *, release: bool, keep: bool) -> No
     if release:
         programs[RELEASE] = Scaler(LAB, check_out(RELEASE))
         compile_sources(programs[RELEASE].source)
+    for variant in clusters(recorder, rounds, programs, keep=keep):
+        scaler = programs[variant]
+        recorder.add("add-master", variant, _during_writes(scaler, "add-master", "m2", "m3"))
+        recorder.add("remove-master", variant, _during_writes(scaler, "remove-master", "m1", "--allow-even"))
+
+
+def clusters(recorder: Recorder, rounds: int, programs: Mapping[str, Scaler], *, keep: bool = False) -> Iterator[str]:
+    """Yield each variant in turn, once its program has created a cluster with one master on fresh hosts."""
     where = Lab(LAB)
     empty = where.root / "empty-inventory"
     lab.down(LAB)
     try:
-        up = programs[CURRENT].run("lab", "up", "--name", LAB, *_SHAPE)
+        up = Scaler(LAB).run("lab", "up", "--name", LAB, *_SHAPE)
         recorder.results.kubernetes = up.data["versions"]["kubernetes"]
         shutil.copytree(where.inventory, empty)
         for turn, variant in enumerate(recorder.turns(rounds, list(programs))):
@@ -39,11 +49,9 @@ def measure(recorder: Recorder, rounds: int, *, release: bool, keep: bool) -> No
                 reinstall(lab.find_hosts(LAB))
                 shutil.rmtree(where.inventory)
                 shutil.copytree(empty, where.inventory)
-            scaler = programs[variant]
-            scaler.forget()
-            scaler.change("init")
-            recorder.add("add-master", variant, _during_writes(scaler, "add-master", "m2", "m3"))
-            recorder.add("remove-master", variant, _during_writes(scaler, "remove-master", "m1", "--allow-even"))
+            programs[variant].forget()
+            programs[variant].change("init")
+            yield variant
     finally:
         if not keep:
             lab.down(LAB)

@@ -7,7 +7,7 @@ import os
 import shutil
 import sys
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from benchmarks import journals
@@ -17,7 +17,10 @@ from scaler.gateways.local.process import run
 from scaler.lab.layout import Lab
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from pathlib import Path
+
+    from scaler.gateways.local.process import Completed
 
 # What the command "scaler" consists of.
 _MAIN = "from scaler.cli.main import main; main()"
@@ -37,6 +40,15 @@ class Scaler:
 
     lab: str
     source: Path = ROOT
+    # For a cluster that was adopted: its inventory, and variables of the environment.
+    cluster: str = ""
+    variables: Mapping[str, str] = field(default_factory=dict)
+    prefix: tuple[str, ...] = ()
+
+    @property
+    def inventory(self) -> str:
+        """Return the value for --cluster."""
+        return self.cluster or str(Lab(self.lab).inventory)
 
     @property
     def state(self) -> Path:
@@ -48,14 +60,19 @@ class Scaler:
         if self.state.exists():
             shutil.rmtree(self.state)
 
-    def run(self, *argv: str, succeeds: bool = True) -> Outcome:
-        """Run a command; raises LabError if it prints no data, or fails although it ``succeeds``."""
-        env = {"PYTHONPATH": str(self.source), "SCALER_STATE_DIR": str(self.state)}
-        command = [sys.executable, "-c", _MAIN, *argv, "--output", "json"]
+    def timed(self, *argv: str) -> tuple[Completed, Sample]:
+        """Run a command, whatever it prints."""
+        env = {"PYTHONPATH": str(self.source), "SCALER_STATE_DIR": str(self.state), **self.variables}
+        command = [*self.prefix, sys.executable, "-c", _MAIN, *argv]
         load, began = os.getloadavg()[0], time.monotonic()
         # The first lab of a machine may have to build Kubernetes.
         done = run(command, timeout=5400, check=False, env=env, cwd=self.source)
-        seconds = time.monotonic() - began
+        return done, Sample(seconds=time.monotonic() - began, load=load)
+
+    def run(self, *argv: str, succeeds: bool = True) -> Outcome:
+        """Run a command; raises LabError if it prints no data, or fails although it ``succeeds``."""
+        began = time.time()
+        done, sample = self.timed(*argv, "--output", "json")
         data = json.loads(done.out).get("data") if done.out else None
         if data is None or (succeeds and done.status):
             raise LabError(
@@ -63,11 +80,14 @@ class Scaler:
                 hint=f"its journals are in {self.state}",
             )
         events = [event for path in self.state.glob(f"*/runs/{data.get('run')}.jsonl") for event in journals.read(path)]
-        return Outcome(Sample(seconds=seconds, load=load, steps=journals.step_seconds(events)), data, events)
+        sample.steps = journals.step_seconds(events)
+        for _, first_step in journals.step_spans(events).get(journals.PLANNING, ()):
+            sample.steps[journals.PLANNING] = round(first_step - began, 2)
+        return Outcome(sample, data, events)
 
     def change(self, *argv: str) -> Outcome:
         """Run a command that changes the lab's cluster."""
-        return self.run(*argv, "--cluster", str(Lab(self.lab).inventory), "--yes")
+        return self.run(*argv, "--cluster", self.inventory, "--yes")
 
 
 def check_out(release: str) -> Path:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
 from benchmarks import chart
 from benchmarks.chart import Bar, Bars
-from benchmarks.samples import CURRENT, RELEASE
+from benchmarks.samples import CURRENT, DIRECT, PREVIOUS, RELEASE, SLOW
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -24,11 +25,12 @@ class Report(NamedTuple):
 
     rows: Sequence[Sequence[str]]
     bars: Sequence[Bars] = ()
+    more_tables: Sequence[Sequence[Sequence[str]]] = ()
 
 
 def markdown(results: Results) -> str:
-    """Return the conditions of the run, and its table."""
-    header, *rows = _REPORTS[results.part](results).rows
+    """Return the conditions of the run, and its tables."""
+    report = _REPORTS[results.part](results)
     loads = [sample.load for case in results.samples.values() for samples in case.values() for sample in samples]
     conditions = [
         *([f"Kubernetes {results.kubernetes}"] if results.kubernetes else ()),
@@ -36,8 +38,12 @@ def markdown(results: Results) -> str:
         _counted(results.rounds, "round"),
         f"load average {min(loads):.1f} to {max(loads):.1f}",
     ]
-    table = [header, ["---", *["---:"] * (len(header) - 1)], *rows]
-    return f"{'; '.join(conditions)}.\n\n" + "".join(f"| {' | '.join(row)} |\n" for row in table)
+    return "\n".join([f"{'; '.join(conditions)}.\n", *map(_table, (report.rows, *report.more_tables))])
+
+
+def _table(rows: Sequence[Sequence[str]]) -> str:
+    header, *body = rows
+    return "".join(f"| {' | '.join(row)} |\n" for row in (header, ["---", *["---:"] * (len(header) - 1)], *body))
 
 
 def publish(page: Path, results: Results) -> None:
@@ -163,13 +169,50 @@ def _masters(results: Results) -> Report:
     )
 
 
+def _network(results: Results) -> Report:
+    def times(title: str, case: str, variant: str, base_case: str, base_variant: str) -> list[str]:
+        value, base = results.median(case, variant), results.median(base_case, base_variant)
+        return [title, _seconds(value), _seconds(base), _ratio(value, base)]
+
+    sent, one = (results.median("8 workers", SLOW, figure) for figure in ("sent", "one_worker"))
+    return Report(
+        [
+            ["A ÷ B", "A", "B", "ratio"],
+            ["bytes sent for 8 workers ÷ the files of one", _megabytes(sent), _megabytes(one), _ratio(sent, one)],
+            times("4 workers: slow link ÷ no limit", "4 workers", SLOW, "4 workers", DIRECT),
+            times("`status`: slow link ÷ no limit", "status", SLOW, "status", DIRECT),
+            times("`add-master m2 m3`: slow link ÷ no limit", "add-master", SLOW, "add-master", DIRECT),
+            times("a second worker, no limit: adopted ÷ own cluster", "adopted", DIRECT, "own", DIRECT),
+            times("a second worker, slow link: adopted ÷ own cluster", "adopted", SLOW, "own", SLOW),
+            times("1 worker, no limit: current ÷ previous release", "1 workers", DIRECT, "1 workers", PREVIOUS),
+            times("4 workers, no limit: current ÷ previous release", "4 workers", DIRECT, "4 workers", PREVIOUS),
+        ],
+        more_tables=[_steps(results, "4 workers")],
+    )
+
+
+def _steps(results: Results, case: str) -> list[list[str]]:
+    """Return the time and the traffic of each step."""
+    slow, direct = (results.variants(case).get(variant, []) for variant in (SLOW, DIRECT))
+
+    def row(step: str) -> list[str]:
+        times = [median(each.steps[step] for each in samples) if samples else None for samples in (direct, slow)]
+        sent, received, trips = (
+            median(s.traffic[step][name] for s in slow) for name in ("sent", "received", "round_trips")
+        )
+        return [f"`{step}`", *map(_seconds, times), _megabytes(sent), _megabytes(received), f"{trips:.0f}"]
+
+    header = [f"steps for {case}", "no limit", "slow link", "sent", "received", "round trips"]
+    return [header, *map(row, slow[0].traffic if slow else ())]
+
+
 def _start(results: Results) -> Report:
     python, scaler = results.median("python", ""), results.median("help", "")
     times = [_MISSING if each is None else f"{each * 1000:.0f} ms" for each in (python, scaler)]
     return Report([["", "`python -c pass`", "`scaler --help`", "ratio"], ["start", *times, _ratio(scaler, python)]])
 
 
-_REPORTS = {"workers": _workers, "large": _large, "masters": _masters, "start": _start}
+_REPORTS = {"workers": _workers, "large": _large, "masters": _masters, "network": _network, "start": _start}
 
 
 def _groups(groups: Iterable[tuple[str, list[tuple[str, float | None, bool]]]]) -> list[Bars]:

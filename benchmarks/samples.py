@@ -24,15 +24,18 @@ ROOT = Path(__file__).resolve().parents[1]
 WORK = ROOT / "cache" / "benchmarks"
 # The variants of the part "masters".
 CURRENT, RELEASE = "current", "6564a39"
+# The variants of the part "network".
+SLOW, DIRECT, PREVIOUS = "slow", "direct", "4fe46c8"
 
 
 class Sample(BaseModel):
-    """One measurement: its seconds, the load average as it began, other figures, and the seconds of scaler's steps."""
+    """One measurement: its seconds, the load average as it began, other figures, and those of scaler's steps."""
 
     seconds: float
     load: float
     figures: dict[str, float] = {}
     steps: dict[str, float] = {}
+    traffic: dict[str, dict[str, float]] = {}
 
 
 class Results(BaseModel):

@@ -38,6 +38,7 @@ def _named_by(plan: Any, cluster: Any) -> set[str]:
     if isinstance(plan, Plan):
         names |= {
             *plan.candidates,
+            *plan.file_sources.values(),
             *(name for hosts, _ in plan_view.changed_hosts(plan, plan.steps, cluster) for name in hosts),
         }
     return names
@@ -57,6 +58,7 @@ def _written_node(_: Kube, method: str, path: str, *__: Any, **___: Any) -> list
 # The ways to a host, each with a function that takes the same arguments and returns the hosts that are changed.
 _WAYS: dict[tuple[Any, str], Callable[..., Iterable[str]]] = {
     (FakeSsh, "run"): lambda _, host, argv, **__: [] if _READS.fullmatch(" ".join(argv)) else [host.name],
+    (FakeSsh, "open"): lambda _, host, __: [host.name],
     (FakePlaybooks, "run"): lambda _, __, hosts, *___, **how: [] if how.get("check") else [h.name for h in hosts],
     (power, "switch"): lambda _, host, __: [host.name],
     (Kube, "_open"): _written_node,

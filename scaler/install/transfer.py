@@ -178,7 +178,7 @@ class Transfer:
                 if isinstance(source, _Agent):
                     source.stream.close()
         files = [{"name": file.digest, "size": file.size, "url": file.url} for file in agent.missing if file.url]
-        if error := self._download(agent, files, direct=False):
+        if error := self._download(agent, files):
             why = f"the mirror {self._settings.binaries}: {error}; let the hosts reach it, or {_SWITCH_OFF}"
             self._faults.setdefault(why, []).append(agent.host.name)
 
@@ -198,17 +198,17 @@ class Transfer:
         url = f"http://{join_host_port(source.host.address, port)}"
         names = {name.partition(".")[0]: name for name in source.sizes if name in self._sha256}
         files = [{"name": n, "size": source.sizes[n], "url": f"{url}/{n}"} for d, n in names.items() if d in missing]
-        if error := self._download(agent, files, direct=True):
+        if error := self._download(agent, files, agent.host.address):
             why = f"the download from {source.host.name} failed: {error}"
             advice = f"if a firewall is the cause, allow TCP port {port} between the hosts, or {_SWITCH_OFF}"
             self._faults.setdefault(f"{why}; {advice}", []).append(agent.host.name)
         return not error
 
-    def _download(self, agent: _Agent, files: Sequence[dict[str, Any]], *, direct: bool) -> str:
+    def _download(self, agent: _Agent, files: Sequence[dict[str, Any]], address: str = "") -> str:
         if not files:
             return ""
         self.downloaded.expect(sum(file["size"] for file in files))
-        agent.request("download", files=[f | {"sha256": self._sha256[f["name"]]} for f in files], direct=direct)
+        agent.request("download", files=[f | {"sha256": self._sha256[f["name"]]} for f in files], address=address)
         return agent.response(self.downloaded.add).error
 
     def _send(self, agent: _Agent) -> None:

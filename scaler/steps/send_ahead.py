@@ -65,8 +65,8 @@ def _transfer(
         add_measure(context, "payload_bytes", transfer.sent.done)
         add_measure(context, "downloaded_bytes", transfer.downloaded.done)
 
-    # If a host lacks a file, its installation reports that.
-    catch_error(run)
+    if error := catch_error(run):
+        context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
     os.close(lock)
 
 

@@ -86,6 +86,9 @@ class FakeStore:
     def digest(self, binary: Binary) -> str:
         return f"sha-of-{binary.name}"
 
+    def url_for_hosts(self, _binary: Binary) -> str:
+        return ""
+
 
 class Fakes:
     """One context, and the fakes it is made of."""

@@ -38,7 +38,6 @@ class FakePlaybooks:
 
     def __init__(self) -> None:
         self.hosts: dict[str, Placed] = {}
-        self.sent: dict[str, list[str]] = {}
         self.fails: dict[tuple[str, str], str] = {}
         self.fail: Callable[[str, str], str] = lambda _playbook, _host: ""
         self.installed: list[Callable[[str, str], None]] = []
@@ -74,9 +73,6 @@ class FakePlaybooks:
         return done
 
     def _place(self, playbook: str, name: str, variables: dict[str, Any]) -> None:
-        if playbook == "worker_send.yml":
-            self.sent[name] = [file["binary"] for file in variables["scaler_binaries"]["files"]]
-            return
         if playbook.endswith("_remove.yml"):
             self.hosts.pop(name, None)
             return

@@ -12,7 +12,9 @@ from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
+    from pathlib import Path
 
+    from scaler.gateways.ssh.stream import Stream
     from scaler.model.inventory import Host
 
 
@@ -73,6 +75,7 @@ class FakeSsh:
         self.machines = machines
         self.programs: list[Callable[[Host, list[str], str], SshResult | None]] = []
         self.answered: set[str] = set()
+        self.streams: list[tuple[str, str]] = []
 
     def run(  # noqa: C901, PLR0911, PLR0912 - one case a command
         self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60
@@ -138,6 +141,14 @@ class FakeSsh:
             case [_, "-", "probe.read" | "system.read"]:
                 return self._probe(machine)
         raise AssertionError(f"the fake machine has no such command: {argv}")
+
+    def open(self, host: Host, argv: Sequence[str]) -> Stream:
+        """Refuse, so that the playbook gets all files from this machine; ``Agents`` runs the real script."""
+        self.streams.append((host.name, argv[-1]))
+        raise UnreachableError(f"{host.name}: sshd refuses sessions")
+
+    def fetch(self, host: Host, path: str, target: Path) -> None:
+        target.write_text(self.machines[host.name].files[path])
 
     def _probe(self, machine: FakeMachine) -> SshResult:
         if machine.probe_status:

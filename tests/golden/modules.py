@@ -13,7 +13,7 @@ from scaler.gateways.ansible.host_modules import request
 if TYPE_CHECKING:
     from types import ModuleType
 
-SENT_ARCHIVE = f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()}.tar"
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
 def call(module: ModuleType, args: dict[str, Any], *, check_mode: bool = False) -> None:

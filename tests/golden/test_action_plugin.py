@@ -4,9 +4,6 @@ import base64
 import fcntl
 import hashlib
 import importlib.util
-import os
-import shutil
-import tarfile
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +16,6 @@ from ansible.template import Templar, trust_as_template
 from scaler import assets
 from scaler.gateways.ansible.host_modules import HostModule
 from scaler.gateways.ansible.templates import render
-from scaler.gateways.local.process import run
-from tests.golden.modules import SENT_ARCHIVE
 from tests.golden.test_rendered import OF_THE_CONTROLLER, VALUES
 
 if TYPE_CHECKING:
@@ -99,30 +94,6 @@ def acting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *names: str, **args:
 
 def sha256(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
-
-
-@pytest.mark.parametrize("lacking", [(), ("proxy",)])
-def test_only_what_a_host_lacks_is_sent_ahead(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lacking: tuple[str, ...]
-) -> None:
-    made = acting(tmp_path, monkeypatch, "cached", "installed", *lacking, state="sent")
-    sent = tmp_path / "sent"
-    made.act.__globals__.update(SENT_AHEAD=str(sent), _CACHE=str(tmp_path / "cache"))
-    for there in (tmp_path / "cache" / sha256("cached"), tmp_path / "bin" / "installed"):
-        there.parent.mkdir(exist_ok=True)
-        there.touch()
-
-    def execute(line: str) -> dict[str, Any]:
-        done = run(["sh", "-c", line], env={"SUDO_UID": str(os.getuid())})
-        return {"rc": done.status, "stdout": done.out}
-
-    monkeypatch.setattr(made, "_low_level_execute_command", execute)
-    monkeypatch.setattr(made, "_transfer_file", shutil.copy)
-    assert made.run(task_vars={}) == {"changed": bool(lacking)}
-    assert sent.exists() == bool(lacking)
-    for name in lacking:
-        with tarfile.open(sent / SENT_ARCHIVE) as archive:
-            assert [each.partition(".")[0] for each in archive.getnames()] == [sha256(name)]
 
 
 def test_the_host_is_contacted_only_when_the_sender_has_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

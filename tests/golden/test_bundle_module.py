@@ -21,7 +21,7 @@ import pytest
 from scaler.gateways.ansible.payload import pack
 from scaler.gateways.local import zstd
 from scaler.gateways.local.places import CACHE_VARIABLE
-from tests.golden.modules import SENT_ARCHIVE, call
+from tests.golden.modules import BOOT_ID, call
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -398,16 +398,19 @@ def test_a_bundle_takes_from_the_cache_what_is_right_there_and_asks_for_the_rest
 
 
 def sent_ahead(tmp_path: Path, *texts: str) -> Path:
-    (tmp_path / "sent").mkdir()
-    packed(tmp_path / "sent", *texts)
-    (tmp_path / "sent" / "payload.tar").rename(tmp_path / "sent" / SENT_ARCHIVE)
-    return tmp_path / "sent"
+    """Return a directory with ``texts``: the first as from a worker, the others compressed, as from the controller."""
+    directory = tmp_path / "sent" / BOOT_ID
+    directory.mkdir(parents=True)
+    (directory / sha256(texts[0])).write_text(texts[0])
+    for text in texts[1:]:
+        (directory / f"{sha256(text)}.gz").write_bytes(gzip.compress(text.encode()))
+    return directory.parent
 
 
 @pytest.mark.usefixtures("cache")
 def test_what_was_sent_ahead_is_not_requested_and_does_not_stay(tmp_path: Path, asked: Any) -> None:
     files = [binary(tmp_path / "kubelet", "k"), binary(tmp_path / "copy", "k"), binary(tmp_path / "proxy", "p")]
-    sent = sent_ahead(tmp_path, "k", "unused")
+    sent = sent_ahead(tmp_path, "unused", "k")
     assert asked(*files, state="present", sent=str(sent))["missing"] == [sha256("p")]
     assert asked(*files, state="present", sent=str(sent), payload=packed(tmp_path, "p"))["changed"] is True
     assert [(tmp_path / name).read_text() for name in ("kubelet", "copy", "proxy")] == ["k", "k", "p"]
@@ -417,23 +420,36 @@ def test_what_was_sent_ahead_is_not_requested_and_does_not_stay(tmp_path: Path, 
 
 
 @pytest.mark.usefixtures("cache")
-def test_an_archive_that_is_cut_off_is_requested_again(tmp_path: Path, asked: Any) -> None:
+def test_an_archive_that_is_cut_off_changes_nothing(tmp_path: Path, asked: Any) -> None:
+    packed(tmp_path, "k")
+    archive = tmp_path / "payload.tar"
+    archive.write_bytes(archive.read_bytes()[:1540])
+    assert asked(binary(tmp_path / "kubelet", "k"), state="present", payload=str(archive))["failed"] is True
+    assert not (tmp_path / "kubelet").exists()
+
+
+@pytest.mark.usefixtures("cache")
+@pytest.mark.parametrize("state", ["present", "cached"])
+def test_what_was_sent_ahead_is_no_payload(tmp_path: Path, asked: Any, state: str) -> None:
+    files = binary(tmp_path / "kubelet", "k"), binary(tmp_path / "proxy", "p")
+    reply = asked(*files, state=state, sent=str(sent_ahead(tmp_path, "k", "p")))
+    assert (reply["changed"], reply["missing"], reply["payload_bytes"]) == (True, [], 0)
+    assert not (tmp_path / "sent").exists()
+
+
+@pytest.mark.usefixtures("cache")
+def test_a_file_from_before_a_reboot_is_requested_again(tmp_path: Path, asked: Any) -> None:
     sent = sent_ahead(tmp_path, "k")
-    (sent / SENT_ARCHIVE).write_bytes((sent / SENT_ARCHIVE).read_bytes()[:1540])
+    (sent / BOOT_ID).rename(sent / "another-boot")
     assert asked(binary(tmp_path / "kubelet", "k"), state="present", sent=str(sent))["missing"] == [sha256("k")]
 
 
 @pytest.mark.usefixtures("cache")
-def test_an_archive_from_before_a_reboot_is_requested_again(tmp_path: Path, asked: Any) -> None:
+def test_a_file_that_was_damaged_after_its_arrival_changes_nothing_and_does_not_stay(
+    tmp_path: Path, asked: Any
+) -> None:
     sent = sent_ahead(tmp_path, "k")
-    (sent / SENT_ARCHIVE).rename(sent / "another-boot.tar")
-    assert asked(binary(tmp_path / "kubelet", "k"), state="present", sent=str(sent))["missing"] == [sha256("k")]
-
-
-@pytest.mark.usefixtures("cache")
-def test_a_damaged_archive_changes_nothing_and_does_not_stay(tmp_path: Path, asked: Any) -> None:
-    sent = sent_ahead(tmp_path, "k")
-    (sent / SENT_ARCHIVE).write_bytes((sent / SENT_ARCHIVE).read_bytes().replace(b"\x1f\x8b\x08", b"bad"))
+    (sent / BOOT_ID / sha256("k")).write_text("K")
     assert asked(binary(tmp_path / "bin" / "kubelet", "k"), state="present", sent=str(sent))["failed"] is True
     assert not (tmp_path / "bin").exists()
     assert not sent.exists()
@@ -441,15 +457,13 @@ def test_a_damaged_archive_changes_nothing_and_does_not_stay(tmp_path: Path, ask
 
 @pytest.fixture
 def by_zstd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[str, Path]:
-    """Return the content of a binary of several frames, and the archive that the controller has sent ahead."""
+    """Return the content of a binary of several frames, and the archive that the controller has sent."""
     if not zstd.library():
         pytest.skip("this machine has no libzstd")
     monkeypatch.setenv(CACHE_VARIABLE, str(tmp_path / "controller"))
     text = "kubelet" * (zstd.FRAME // 3)
     (tmp_path / "source").write_text(text)
-    (tmp_path / "sent").mkdir()
-    archive = pack({sha256(text): tmp_path / "source"}, tmp_path, host_has_zstd=True)
-    return text, archive.rename(tmp_path / "sent" / SENT_ARCHIVE)
+    return text, pack({sha256(text): tmp_path / "source"}, tmp_path, host_has_zstd=True)
 
 
 @pytest.mark.usefixtures("cache")
@@ -460,7 +474,7 @@ def test_zstandard_is_unpacked_and_verified(
     text, archive = by_zstd
     if damaged:
         archive.write_bytes(archive.read_bytes().replace(b"\x28\xb5\x2f\xfd", b"oops"))
-    reply = asked(binary(tmp_path / "bin" / "kubelet", text), state="present", sent=str(archive.parent))
+    reply = asked(binary(tmp_path / "bin" / "kubelet", text), state="present", payload=str(archive))
     assert reply.get("failed", False) == damaged
     assert [sha256(path.read_text()) for path in tmp_path.glob("bin/*")] == ([] if damaged else [sha256(text)])
 

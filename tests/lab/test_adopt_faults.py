@@ -155,7 +155,8 @@ def test_a_failed_join_shows_one_line_of_the_log_and_is_rolled_back_everywhere(
 
 def test_a_prefetched_node_pulls_from_the_private_registry_and_survives_a_reboot(cluster: Foreign) -> None:
     cluster.does("prefetch", "n3", "--yes")
-    assert cluster.does("add-node", "n3", "--yes")["measures"]["payload_bytes"] < 20 << 20
+    measures = cluster.does("add-node", "n3", "--yes")["measures"]
+    assert measures["payload_bytes"] + measures["downloaded_bytes"] < 20 << 20
     image = cluster.kubectl("-n", "kube-system", "get", "deploy/coredns", "-o", "jsonpath={..image}")
     cluster.hosts["n3"].reboot()
     where = {"spec": {"nodeSelector": {"kubernetes.io/role": "node", "kubernetes.io/hostname": "n3"}}}

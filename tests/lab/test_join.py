@@ -70,6 +70,14 @@ def test_both_are_added(joined: Joined) -> None:
     assert (joined.code, joined.envelope["data"]["added"]) == (0, ["n1", "n2"]), joined.envelope
 
 
+def test_the_files_have_left_this_machine_once(joined: Joined) -> None:
+    measures = joined.envelope["data"]["measures"]
+    assert measures["payload_bytes"] == measures["downloaded_bytes"] > 10 << 20
+    for name in ("n1", "n2"):
+        left = joined.cluster.hosts[name].exec(["sh", "-c", "ls -d /var/cache/scaler-sent; ss -Hltn sport 10270"])
+        assert left.out == ""
+
+
 def test_both_are_ready_and_take_pods(joined: Joined) -> None:
     nodes = joined.cluster.nodes()
     for name in ("n1", "n2"):

@@ -209,7 +209,8 @@ def test_everything_is_brought_to_all_on_standby_and_again_changes_nothing(pool:
     cluster = pool.cluster
     code, envelope = cluster.change("prefetch")
     assert (code, envelope["data"]["prefetched"]) == (0, ["n2", "n3", "n4"]), envelope
-    assert envelope["data"]["measures"]["payload_bytes"] > 3 * 10 * MEGABYTE
+    assert envelope["data"]["measures"]["payload_bytes"] == 0
+    assert envelope["data"]["measures"]["downloaded_bytes"] > 3 * 10 * MEGABYTE
     before = {name: (cluster.tree(name), cluster.processes(name)) for name in ("n2", "n3", "n4")}
     code, envelope = cluster.change("prefetch")
     assert (code, envelope["data"]["changed"], envelope["data"]["present"]) == (0, False, ["n2", "n3", "n4"]), envelope
@@ -237,7 +238,7 @@ def rounds(pool: Pool, count: int, by: tuple[str, ...] = BY_POOL) -> Answers:
             code, envelope = sized(cluster, "3", by=by)
             # First from the rack that has nobody, then by name.
             assert (code, envelope["data"]["added"]) == (0, ["n3", "n2"]), envelope
-            assert envelope["data"]["measures"]["payload_bytes"] == 0
+            assert [envelope["data"]["measures"][each] for each in ("payload_bytes", "downloaded_bytes")] == [0, 0]
             assert serve(cluster, 4) == {"n1", "n2", "n3"}
             code, envelope = sized(cluster, "1", by=by)
             assert (code, set(envelope["data"]["removed"]), envelope["data"]["later"]) == (0, {"n2", "n3"}, {}), (

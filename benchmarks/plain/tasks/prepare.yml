@@ -57,6 +57,7 @@
     - /etc/kubernetes/pki
     - /etc/cni/net.d
     - /etc/containerd
+    - /opt/cni/bin
     - /var/lib/kubelet
     - /var/lib/kube-proxy
     - /var/log/journal

@@ -1,19 +1,25 @@
 ---
-- name: Look for containerd
-  ansible.builtin.command: containerd --version
-  register: containerd_version
-  changed_when: false
-- name: Show which containerd it is
-  ansible.builtin.debug:
-    var: containerd_version.stdout
-- name: Look for the CNI plugins
-  ansible.builtin.stat:
-    path: /usr/lib/cni/bridge
-  register: cni_plugins
-- name: Refuse a host without CNI plugins
-  ansible.builtin.assert:
-    that: cni_plugins.stat.exists
-    quiet: true
+- name: Copy containerd and runc
+  ansible.builtin.copy:
+    src: "{{ store }}/{{ item }}"
+    dest: "{{ bin_dir }}/{{ item | basename }}"
+    mode: "0755"
+  loop:
+    - containerd/v{{ containerd_version }}/linux-amd64/containerd
+    - containerd/v{{ containerd_version }}/linux-amd64/containerd-shim-runc-v2
+    - containerd/v{{ containerd_version }}/linux-amd64/ctr
+    - runc/v{{ runc_version }}/linux-amd64/runc
+- name: Copy the CNI plugins
+  ansible.builtin.copy:
+    src: "{{ store }}/cni-plugins/v{{ cni_plugins_version }}/linux-amd64/{{ item }}"
+    dest: /opt/cni/bin/
+    mode: "0755"
+  loop: [bridge, host-local, loopback, portmap]
+- name: Write containerd's unit
+  ansible.builtin.template:
+    src: containerd.service.j2
+    dest: /etc/systemd/system/containerd.service
+    mode: "0644"
 - name: Configure containerd
   ansible.builtin.template:
     src: containerd.toml.j2

@@ -69,9 +69,10 @@ class Agent:
             if os.path.basename(path).partition(".")[0] in wanted:
                 self.paths[os.path.basename(path)] = path
 
-    def download(self, files: List[Json], *, direct: bool) -> None:
-        """Download ``files``, up to the first error; if ``direct``, without the host's proxy."""
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({} if direct else None))
+    def download(self, files: List[Json], address: str) -> None:
+        """Download ``files``, up to the first error; with this host's ``address``, from there and without a proxy."""
+        direct = [urllib.request.ProxyHandler({}), _FromAddress(address)] if address else []
+        opener = urllib.request.build_opener(*direct)
         for file in files:
             with opener.open(file["url"], timeout=scaled(SOURCE_SECONDS)) as response:
                 self._store(file, _blocks(response, file["size"]))
@@ -115,6 +116,17 @@ class Agent:
             with contextlib.suppress(OSError):
                 os.unlink(partial)
         self.paths[file["name"]] = path
+
+
+class _FromAddress(urllib.request.HTTPHandler):
+    """Connect from the address that the server knows: a host may have several."""
+
+    def __init__(self, address: str) -> None:
+        super().__init__()
+        self.address = address
+
+    def http_open(self, req: urllib.request.Request) -> http.client.HTTPResponse:
+        return self.do_open(http.client.HTTPConnection, req, source_address=(self.address, 0))
 
 
 def _installed() -> Iterator[str]:
