@@ -500,7 +500,10 @@ def test_a_host_that_cannot_load_libzstd_requests_gzip(
 ) -> None:
     text, archive = by_zstd
     monkeypatch.setattr("scaler_zstd.library", lambda: None)
-    reply = asked(binary(tmp_path / "kubelet", text), state="present", sent=str(archive.parent))
+    (tmp_path / "sent" / BOOT_ID).mkdir(parents=True)
+    with tarfile.open(archive) as members:
+        members.extractall(tmp_path / "sent" / BOOT_ID, filter="data")
+    reply = asked(binary(tmp_path / "kubelet", text), state="present", sent=str(tmp_path / "sent"))
     assert (reply["missing"], reply["zstd"]) == ([sha256(text)], False)
 
 

@@ -187,6 +187,11 @@ cluster_dns: 10.96.0.10
 # writes them. The digests come from here, never from the place the binaries came from.
 # binaries_manifest: binaries.sha256
 
+# Whether new hosts get binaries and images from a running worker, from the mirror and from each other, and the TCP port
+# on which hosts serve them. With false, this machine sends them to each host.
+# peer_transfer: true
+# peer_transfer_port: 10270
+
 # Directory for binaries on the hosts.
 # bin_dir: /usr/local/bin
 
