@@ -84,6 +84,7 @@ def _adopted(recorder: Recorder, rounds: int, bed: Bed) -> None:
     login = ("--key", str(where.client_key), "--known-hosts", str(where.known_hosts))
     home.mkdir(parents=True)
     adopted.run("adopt", str(hosts["m1"].address), "--name", ADOPTED, *login)
+    shutil.copy(where.known_hosts, home / ADOPTED)
     new = (str(hosts["n2"].address), "--name", "n2")
     for case, variant in recorder.turns(rounds, [(case, v) for v in (DIRECT, SLOW) for case in ("own", "adopted")]):
         if case == "own":
@@ -92,7 +93,7 @@ def _adopted(recorder: Recorder, rounds: int, bed: Bed) -> None:
             bed.reset([second])
             bed.cluster.hosts_file.write_bytes(inventory)
         else:
-            shutil.rmtree(home / "cache", ignore_errors=True)
+            shutil.rmtree(home / "cache" / "copied", ignore_errors=True)
             recorder.add(case, variant, _timed(adopted, variant, "add-node", *new, "--yes"))
             recorder.add("remove-node", DIRECT, adopted.change("remove-node", "n2").sample)
 

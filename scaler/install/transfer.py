@@ -13,6 +13,8 @@ from functools import partial
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pydantic import Field
+
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible import payload
 from scaler.gateways.local.digests import digest_of
@@ -65,7 +67,7 @@ def from_store(store: Store, binaries: Iterable[Binary]) -> tuple[HostFile, ...]
 
 class _Response(Value):
     error: str = ""
-    sizes: dict[str, int] = {}  # noqa: RUF012 - pydantic copies it
+    sizes: dict[str, int] = Field(default={})
     zstd: bool = False
     bytes: int | None = None
 
@@ -73,9 +75,9 @@ class _Response(Value):
 class _Agent:
     """The script ``transfer.agent`` on ``host``; ``sizes`` has the verified files there, by name."""
 
-    def __init__(self, ssh: StreamingSsh, host: Host, files: Sequence[HostFile]) -> None:
+    def __init__(self, ssh: StreamingSsh, host: Host, files: Sequence[HostFile], *, flush: bool) -> None:
         wanted = [{"digest": file.digest, "size": file.size, "dest": file.dest} for file in files]
-        request = {"files": wanted, "directory": payload.SENT_AHEAD, "cache": payload.CACHE}
+        request = {"files": wanted, "directory": payload.SENT_AHEAD, "cache": payload.CACHE, "flush": flush}
         self.host, self._files = host, {file.digest: file for file in files}
         self.stream = host_script.start(ssh, host, "transfer.agent.run", request)
         self.sizes: Mapping[str, int] = {}
@@ -92,8 +94,11 @@ class _Agent:
 
     def response(self, count: Callable[[int], None] = lambda _: None) -> _Response:
         """Return the response to the last request; ``count`` gets the bytes that arrive until then."""
-        while (response := _Response.model_validate_json(self.stream.read_line())).bytes is not None:
-            count(response.bytes)
+        try:
+            while (response := _Response.model_validate_json(self.stream.read_line())).bytes is not None:
+                count(response.bytes)
+        except ValueError as e:
+            raise StepError(f"{self.host.name}: unexpected output from the transfer") from e
         self.sizes = response.sizes
         return response
 
@@ -101,13 +106,20 @@ class _Agent:
 class Transfer:
     """Bring the same ``files`` to hosts; ``sent`` counts the bytes from this machine, ``downloaded`` all others.
 
-    The installation verifies each file again, and sends what has not arrived.
+    The installation verifies each file again, and sends what has not arrived. ``beside_etcd`` is for hosts that run
+    a member of etcd before that.
     """
 
     def __init__(
-        self, ssh: StreamingSsh, settings: Settings, files: Sequence[HostFile], say: Callable[[str], None]
+        self,
+        ssh: StreamingSsh,
+        settings: Settings,
+        files: Sequence[HostFile],
+        say: Callable[[str], None],
+        *,
+        beside_etcd: bool = False,
     ) -> None:
-        self._ssh, self._settings, self._files = ssh, settings, files
+        self._ssh, self._settings, self._files, self._beside_etcd = ssh, settings, files, beside_etcd
         self.sent, self.downloaded = Meter("sending files", say), Meter("hosts download files", say)
         # The SHA-256 of each file in the form in which it is transferred, by name.
         self._sha256 = {file.digest: file.digest for file in files}
@@ -136,7 +148,7 @@ class Transfer:
         return [f"this machine sent the files to {host_list(names)}: {why}" for why, names in self._faults.items()]
 
     def _start(self, host: Host) -> _Agent:
-        agent = _Agent(self._ssh, host, self._files)
+        agent = _Agent(self._ssh, host, self._files, flush=self._beside_etcd)
         self._agents.callback(agent.stream.close)
         if not agent.response().zstd:
             self._zstd = False

@@ -27,12 +27,35 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
+    FilesOf = Callable[[Host], Sequence[HostFile]]
+
 # By host: a file that is locked while the host's binaries are being sent.
 SEND_LOCKS = RunState[dict[str, str]](lambda _: {})
 
 
-def start(context: StepContext, hosts: Sequence[Host], files: Callable[[Host], Sequence[HostFile]]) -> None:
-    """Start to bring their ``files`` to ``hosts``, unless that was done."""
+def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_node: bool = True) -> None:
+    """Start to bring their ``files`` to ``hosts``, unless that was done; a worker may have those ``of_node``."""
+
+    def send(alike: Sequence[Host], arch: str) -> None:
+        worker = context.cluster.hosts().get(context.plan.file_sources.get(arch, "")) if of_node else None
+        transfer = Transfer(
+            context.ssh,
+            context.cluster.settings,
+            files(alike[0]),
+            # Each step has a function of its own.
+            lambda text: context.say(text),  # noqa: PLW0108
+            beside_etcd=of_node and context.is_master(alike[0]),
+        )
+        for warning in transfer.run(alike, worker):
+            context.warn(warning)
+        add_measure(context, "payload_bytes", transfer.sent.done)
+        add_measure(context, "downloaded_bytes", transfer.downloaded.done)
+
+    def send_and_unlock(alike: Sequence[Host], arch: str, descriptor: int) -> None:
+        with os.fdopen(descriptor):
+            if error := catch_error(lambda: send(alike, arch)):
+                context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
+
     by_arch: dict[str, list[Host]] = {}
     for host in hosts:
         if host.name not in context[SEND_LOCKS]:
@@ -41,33 +64,12 @@ def start(context: StepContext, hosts: Sequence[Host], files: Callable[[Host], S
         descriptor, lock = tempfile.mkstemp(prefix="sending-", dir=context.scratch)
         fcntl.flock(descriptor, fcntl.LOCK_EX)
         context[SEND_LOCKS] |= {host.name: lock for host in alike}
-        worker = context.cluster.hosts().get(context.plan.file_sources.get(arch, ""))
-        threading.Thread(target=_transfer, args=(context, alike, files, worker, descriptor), daemon=True).start()
+        threading.Thread(target=send_and_unlock, args=(alike, arch, descriptor), daemon=True).start()
 
 
 def start_for_nodes(context: StepContext, hosts: Sequence[Host]) -> None:
     """Start to bring a node's binaries and images to ``hosts``, unless that was done."""
     start(context, hosts, lambda host: node_installer(context.plan).binaries(context, host))
-
-
-def _transfer(
-    context: StepContext,
-    hosts: Sequence[Host],
-    files: Callable[[Host], Sequence[HostFile]],
-    worker: Host | None,
-    lock: int,
-) -> None:
-    def run() -> None:
-        # Each step has a "say" of its own.
-        transfer = Transfer(context.ssh, context.cluster.settings, files(hosts[0]), lambda text: context.say(text))  # noqa: PLW0108
-        for warning in transfer.run(hosts, worker):
-            context.warn(warning)
-        add_measure(context, "payload_bytes", transfer.sent.done)
-        add_measure(context, "downloaded_bytes", transfer.downloaded.done)
-
-    if error := catch_error(run):
-        context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
-    os.close(lock)
 
 
 def install(

@@ -14,6 +14,7 @@ import os
 import pwd
 import re
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from typing import Dict, Iterator, List, Set, Tuple
 
 from scaler.facts.scripts.common import (
@@ -31,6 +32,8 @@ from scaler.facts.scripts.common import (
     read_bytes,
 )
 
+# Programs have hundreds of megabytes; they are read while the search continues.
+_HASHING = ThreadPoolExecutor(4)
 ENABLED = "/etc/systemd/system/*.wants/*.service"
 KUBERNETES = ("kubelet", "kube-proxy")
 # The helper programs and default paths that each program uses although no file refers to them.
@@ -247,7 +250,7 @@ class Collector:
             if package and os.path.basename(os.path.realpath(path)) not in modified_files(package):
                 self.packages[path] = package
             elif text.startswith("\x7fELF"):
-                self.programs[path] = digest(path)
+                self.programs[path] = _HASHING.submit(digest, path)
             else:
                 self.add_text(path, text, follow=follow and not is_program)
 
@@ -342,6 +345,7 @@ def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool,
     started_last = [running[name].unit() for name in KUBERNETES if name in running]
     return dict(
         {key: value for key, value in vars(collector).items() if key not in ("secrets", "of_node", "indirect")},
+        programs={path: found.result() for path, found in collector.programs.items()},
         units=sorted(collector.units, key=started_last.__contains__),
         directories=sorted(collector.directories),
         owners=dict(owners([*collector.files, *collector.directories])) if indirect else {},

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from scaler.facts.scripts.services import split_image
 from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.local.files import write_atomically
+from scaler.gateways.parallel import Threads
 from scaler.install.reference.binaries import directory, has_copy
 from scaler.model.docker import docker_of
 
@@ -48,8 +49,11 @@ def fetch_images(
     ssh: Ssh, kube: Kube, host: Host, client: str, wanted: Iterable[str], progress: Callable[[str], None]
 ) -> dict[str, str]:
     """Copy the ``wanted`` and the imported images that ``host`` has; return the SHA-256 of each archive, by image."""
-    digests = {image: _export(ssh, host, client, image) for image in wanted}
-    for image, image_id in imported_images(kube, host.name).items():
+    with Threads(2) as pool:
+        exports = {image: pool.submit(_export, ssh, host, client, image) for image in wanted}
+        imported = imported_images(kube, host.name)
+    digests = {image: export.result() for image, export in exports.items()}
+    for image, image_id in imported.items():
         # These images are large, so each build of one is copied only once.
         record = directory() / f"{hashlib.sha256(f'{client} {image} {image_id}'.encode()).hexdigest()}.image"
         with suppress(OSError, ValueError):

@@ -17,6 +17,7 @@ from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
+from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
@@ -146,13 +147,16 @@ class ModelWorkers(WorkerInstaller):
         if not (hosts and (source := build.source)):
             return NodeBuild()
         cluster, left_out = session.cluster, list[str]()
-        entries = entries_to_add(session, source.model, state, hosts, left_out.append)
-        source, warnings = pod_files.complete(session, state, hosts, source)
+        with Threads(1) as pool:
+            planned = pool.submit(entries_to_add, session, source.model, state, hosts, left_out.append)
+            source, warnings = pod_files.complete(session, state, hosts, source)
+            not_copied = []
+            if node := cluster.hosts().get(source.compared):
+                known = system.copied_paths(source.model, node)
+                not_copied = [*system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))]
+        entries = planned.result()
         warnings += [*build.warnings, *_model_warnings(source, cluster), *route_warnings(entries, state, hosts)]
-        warnings += left_out
-        if node := cluster.hosts().get(source.compared):
-            known = system.copied_paths(source.model, node)
-            warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
+        warnings += [*left_out, *not_copied]
         return NodeBuild(MODEL_STEPS, with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
 
     def refuse_hosts(self, ssh: Ssh, hosts: Sequence[Host]) -> Mapping[str, ScalerError]:

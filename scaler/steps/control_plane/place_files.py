@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
@@ -57,7 +58,8 @@ def install_hosts(
     context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in (etcd_servers or {}).items()}
     variables: dict[str, dict[str, Any]] = {}
     if first or staging:
-        send_ahead.start(context, hosts, lambda host: installer.binaries(context.cluster, context.store, host, joins))
+        files = partial(installer.binaries, context.cluster, context.store, group=joins)
+        send_ahead.start(context, hosts, files, of_node=False)
 
     def prepare(host: Host) -> None:
         if joins == "masters" and not first and host.name not in context[ETCD_SERVERS]:

@@ -29,10 +29,13 @@ _KEEP_FREE = 512 << 20
 _ERRORS = (OSError, ValueError, http.client.HTTPException)
 
 
-def run(files: List[Json], directory: str, cache: str) -> Json:
-    """Report which of ``files`` this host has, then answer requests; new files go below ``directory``."""
-    # The files are not flushed, so they count only until the next boot.
-    agent = Agent(os.path.join(directory, read_text("/proc/sys/kernel/random/boot_id").strip()))
+def run(files: List[Json], directory: str, cache: str, *, flush: bool = False) -> Json:
+    """Report which of ``files`` this host has, then answer requests; new files go below ``directory``.
+
+    With ``flush`` they are flushed piece by piece: an etcd member would wait while the kernel writes them all at once.
+    """
+    # The files may not be on the disk, so they count only until the next boot.
+    agent = Agent(os.path.join(directory, read_text("/proc/sys/kernel/random/boot_id").strip()), flush=flush)
     agent.find(files, cache)
     agent.respond("", zstd=bool(glob.glob("/usr/lib64/libzstd.so.1") + glob.glob("/usr/lib/*/libzstd.so.1")))
     for line in iter(sys.stdin.buffer.readline, b""):
@@ -49,8 +52,8 @@ def run(files: List[Json], directory: str, cache: str) -> Json:
 class Agent:
     """The verified files of this host: their ``paths`` by name."""
 
-    def __init__(self, directory: str) -> None:
-        self.directory = directory
+    def __init__(self, directory: str, *, flush: bool) -> None:
+        self.directory, self.flush = directory, flush
         self.paths: Dict[str, str] = {}
 
     def respond(self, error: str, **more: object) -> None:
@@ -106,6 +109,8 @@ class Agent:
                 for block in blocks:
                     found.update(block)
                     size += out.write(block)
+                    if self.flush:
+                        os.fdatasync(out.fileno())
                     _print(bytes=len(block))
             if size < file["size"]:
                 raise OSError("the transfer ended after %d of %d bytes" % (size, file["size"]))
