@@ -12,6 +12,7 @@
       scaler_bundle:
         state: absent
         receipt: /var/lib/scaler/local-balancer.json
+      when: scaler_local_balancer | default(true)
     - name: Reset the worker
       scaler_bundle:
         state: absent

@@ -11,7 +11,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
 from scaler.install.workers import CACHE
-from scaler.steps.base import NoUndo, run_playbook
+from scaler.steps.base import NoUndo, run_playbook, without
 from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
 from scaler.steps.workers import detach_host
@@ -34,6 +34,7 @@ _PLAYBOOKS = {
     "loadbalancers": "loadbalancer_remove.yml",
     "etcd": "etcd_remove.yml",
 }
+_LOCAL_BALANCER_RECEIPT = "/var/lib/scaler/local-balancer.json"
 _BALANCER_RECEIPT = "/var/lib/scaler/loadbalancer.json"
 _HOLDS = {
     "workers": "its kubelet's client certificate",
@@ -80,8 +81,13 @@ class ResetHosts(NoUndo):
             _fill_caches(context, [host for host in existing if host.name not in failures])
         fence.delete_rules(context, [h for h in existing if h.name not in failures and plan.removes_from != "workers"])
         networks = pod_networks(context) if existing else []
+        balancers = _may_have(context, without(existing, failures), _LOCAL_BALANCER_RECEIPT)
         variables: dict[str, dict[str, Any]] = {
-            h.name: {"scaler_claim": {"cluster": context.cluster.name, "node": h.name}, "scaler_pod_networks": networks}
+            h.name: {
+                "scaler_claim": {"cluster": context.cluster.name, "node": h.name},
+                "scaler_pod_networks": networks,
+                "scaler_local_balancer": h in balancers,
+            }
             for h in existing
         }
         for name, found in detached.items():
@@ -89,7 +95,8 @@ class ResetHosts(NoUndo):
         etcd_advice = _data_left(context) if plan.removes_from == "etcd" or context.own_etcd else ""
         for group in _RESET_AS[plan.removes_from or "workers"]:
             left = [host for host in existing if host.name not in failures]
-            left = _with_load_balancer(context, left) if group == "loadbalancers" else left
+            if group == "loadbalancers":
+                left = _may_have(context, left, _BALANCER_RECEIPT)
             results: dict[str, HostRun] = {}
             failures |= (
                 run_playbook(context, _PLAYBOOKS[group], group, left, variables, results=results) if left else {}
@@ -105,9 +112,9 @@ class ResetHosts(NoUndo):
         return failures
 
 
-def _with_load_balancer(context: StepContext, hosts: Sequence[Host]) -> list[Host]:
-    """Return the hosts on which scaler may have installed a load balancer; most masters need no playbook for it."""
-    absent = on_each(hosts, lambda host: context.ssh.run(host, ["test", "-e", _BALANCER_RECEIPT]).status == 1)
+def _may_have(context: StepContext, hosts: Sequence[Host], receipt: str) -> list[Host]:
+    """Return the hosts that may have ``receipt``; this test is much quicker than a playbook or a task."""
+    absent = on_each(hosts, lambda host: context.ssh.run(host, ["test", "-e", receipt]).status == 1)
     return [host for host in hosts if absent[host.name] is not True]
 
 
