@@ -26,6 +26,7 @@ from scaler.gateways.kube import Kube
 from scaler.gateways.local.files import new_directory, private_directory, sha256, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
+from scaler.gateways.meter import Meter
 from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.gateways.timeouts import VARIABLE, factor, set_factor
@@ -345,7 +346,7 @@ def _fetch_kubectl(
         return None
     progress(f"copying kubectl {version} from {master.facts.hostname}")
     path.parent.mkdir(parents=True, exist_ok=True)
-    ssh.fetch(host, binary.path, path)
+    ssh.fetch(host, binary.path, path, Meter("kubectl", progress))
     path.chmod(0o755)
     return path
 

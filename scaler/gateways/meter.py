@@ -6,6 +6,8 @@ import threading
 import time
 from typing import TYPE_CHECKING
 
+from scaler.model.base import Gauge
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -29,16 +31,17 @@ class Meter:
             self.total += size
 
     def add(self, size: int) -> None:
-        """Count ``size`` bytes as transferred."""
+        """Count ``size`` bytes as transferred; after the last one, erase what was reported."""
         with self._guard:
             self.done += size
             now = self._now()
-            if not self.done or now - self._reported < _EVERY_SECONDS:
-                return
-            self._reported = now
-            left = max(0, self.total - self.done) * (now - self._began) / self.done
-            text = f"{self._what}: {self.done / 1e6:.0f} of {self.total / 1e6:.0f} MB, {_duration(left)} left"
-        self._report(text)
+            if self.done >= self.total:
+                if self._reported > self._began:
+                    self._report(Gauge())
+            elif self.done and now - self._reported >= _EVERY_SECONDS:
+                self._reported = now
+                left = _duration((self.total - self.done) * (now - self._began) / self.done)
+                self._report(Gauge(f"{self._what}: {self.done / 1e6:.0f} of {self.total / 1e6:.0f} MB, {left} left"))
 
 
 def _duration(seconds: float) -> str:

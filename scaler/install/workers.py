@@ -99,6 +99,9 @@ class JoinContext(Protocol):
     def note(self) -> Callable[[dict[str, Any]], None]:
         """Return the function that writes a fact to the journal."""
 
+    def say_in_any_step(self, message: str) -> None:
+        """Report progress, as that of the step that is running by then."""
+
     def secrets(self, host: str) -> Path:
         """Return the private directory for the credentials of ``host``."""
 

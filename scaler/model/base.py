@@ -54,6 +54,12 @@ class Detail(str):
     __slots__ = ()
 
 
+class Gauge(str):
+    """A progress message that the next one replaces, and an empty one erases; text output has it only on a terminal."""
+
+    __slots__ = ()
+
+
 def needs_quotes(value: object) -> str:
     """Return the message for ``value`` where text is wanted, if YAML converted unquoted text to it; else "".
 

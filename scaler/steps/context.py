@@ -72,6 +72,10 @@ class RunContext:
         with self._state_lock:
             self._state[key] = value
 
+    def say_in_any_step(self, message: str) -> None:
+        """Report the progress of work in the background, as that of the step that is running by then."""
+        self.say(message)
+
     def warn(self, message: str) -> None:
         """Report an error that does not stop the run and that the operator should repair."""
         if message and message not in self.warnings:

@@ -42,8 +42,7 @@ def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_nod
             context.ssh,
             context.cluster.settings,
             files(alike[0]),
-            # Each step has a function of its own.
-            lambda text: context.say(text),  # noqa: PLW0108
+            context.say_in_any_step,
             beside_etcd=of_node and context.is_master(alike[0]),
         )
         for warning in transfer.run(alike, worker):

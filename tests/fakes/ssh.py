@@ -147,7 +147,7 @@ class FakeSsh:
         self.streams.append((host.name, argv[-1]))
         raise UnreachableError(f"{host.name}: sshd refuses sessions")
 
-    def fetch(self, host: Host, path: str, target: Path) -> None:
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None) -> None:
         target.write_text(self.machines[host.name].files[path])
 
     def _probe(self, machine: FakeMachine) -> SshResult:

@@ -72,7 +72,7 @@ class ProgressPrinter:
         elif event.kind == "undo-intent":
             self._print_undo(event)
         elif event.kind == "step-progress" and self._status is not None and not self._rolling_back:
-            self._label.text = f"{steps.find(event.step).title}: {event.message}"
+            self._label.text = ": ".join(filter(None, [steps.find(event.step).title, event.message]))
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
         elif event.kind == "lease-left":

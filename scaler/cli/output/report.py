@@ -85,9 +85,13 @@ class Report:
 
     def say(self, message: str) -> None:
         """Report the progress."""
-        from scaler.model.base import Detail
+        from scaler.model.base import Detail, Gauge
 
-        if self.output is Output.text and (self.verbose or not isinstance(message, Detail)):
+        if self.output is Output.text and isinstance(message, Gauge):
+            if self.err.is_terminal:
+                self.err.file.write(f"{message[: self.err.width - 1]}\x1b[K\r")
+                self.err.file.flush()
+        elif self.output is Output.text and (self.verbose or not isinstance(message, Detail)):
             self.err.print(self._text(message), style="dim")
         elif self.output is Output.jsonl:
             self.line({"kind": "progress", "message": hints.for_cluster(message)})

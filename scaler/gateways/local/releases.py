@@ -22,6 +22,7 @@ import httpx2 as httpx
 from scaler.errors import InputError, IntegrityError, UnreachableError
 from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.local.files import BLOCK
+from scaler.gateways.meter import Meter
 from scaler.gateways.timeouts import limit_text, scaled
 
 if TYPE_CHECKING:
@@ -57,15 +58,15 @@ def _with_retries(url: str, request: Callable[[], T]) -> T:
     )
 
 
-def download(url: str, path: Path, wanted: str) -> None:
+def download(url: str, path: Path, wanted: str, progress: Callable[[str], None] = lambda _: None) -> None:
     """Download ``url`` to ``path``; raises IntegrityError if its SHA-256 is not ``wanted``."""
     try:
-        _with_retries(url, lambda: _download(url, path, wanted))
+        _with_retries(url, lambda: _download(url, path, wanted, Meter(path.name, progress)))
     except OSError as e:
         raise InputError(f"{path} cannot be written: {e.strerror or e}") from e
 
 
-def _download(url: str, path: Path, wanted: str) -> None:
+def _download(url: str, path: Path, wanted: str, meter: Meter) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     found = hashlib.sha256()
@@ -76,9 +77,12 @@ def _download(url: str, path: Path, wanted: str) -> None:
         ):
             os.fchmod(file.fileno(), 0o755)  # kubectl runs from here
             response.raise_for_status()
+            length = response.headers.get("Content-Length", "")
+            meter.expect(int(length) if length.isdecimal() else 0)
             for block in response.iter_bytes(BLOCK):
                 found.update(block)
                 file.write(block)
+                meter.add(response.num_bytes_downloaded - meter.done)
         if found.hexdigest() != wanted:
             raise IntegrityError(f"{url} has SHA-256 {found.hexdigest()}, expected {wanted}")
         Path(temporary).replace(path)
@@ -218,18 +222,18 @@ def unpack(
             for url, file in {release.url(version, arch, file): file for file in files}.items():
                 progress(f"{name} {version}: downloading {url}")
                 if url.endswith((".tar.gz", ".tgz")):
-                    _extract(url, release, files, fresh)
+                    _extract(url, release, files, fresh, progress)
                 else:
-                    download(url, fresh / file, fetch_digest(url, release))
+                    download(url, fresh / file, fetch_digest(url, release), progress)
             yield fresh
     except OSError as e:
         raise InputError(f"{parent} cannot be written: {e.strerror or e}", hint="it is the store of binaries") from e
 
 
-def _extract(url: str, release: Release, files: Collection[str], into: Path) -> None:
+def _extract(url: str, release: Release, files: Collection[str], into: Path, progress: Callable[[str], None]) -> None:
     """Download an archive, and copy its regular files into one directory. Its paths, modes and links are not used."""
     downloaded, hint = into / ".download" / "archive", "check the address of the mirror and the version"
-    download(url, downloaded, fetch_digest(url, release))
+    download(url, downloaded, fetch_digest(url, release), progress)
     try:
         # The filters of TarFile.extract need Python 3.11.4, and Debian 12 has 3.11.2.
         with tarfile.open(downloaded, "r:gz") as archive:

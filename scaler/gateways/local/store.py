@@ -102,7 +102,7 @@ class Store:
         known = self._manifest_file.is_file() and binary.path in self._manifest and (self.root / binary.path).is_file()
         return self.path(binary) if known else None
 
-    def path(self, binary: Binary) -> Path:
+    def path(self, binary: Binary, progress: Callable[[str], None] = lambda _: None) -> Path:
         """Return the verified file of ``binary`` on this machine; download it if necessary."""
         if binary in self._seen:
             return self._seen[binary]
@@ -110,7 +110,7 @@ class Store:
         path = self.root / binary.path
         with self._downloading:
             if not path.is_file():
-                self._download(binary)
+                self._download(binary, progress)
         found = digest_of(path, cache_dir() / "digests.json")
         if found != wanted:
             raise IntegrityError(
@@ -120,29 +120,29 @@ class Store:
         self._seen[binary] = path
         return path
 
-    def _download(self, binary: Binary) -> None:
+    def _download(self, binary: Binary, progress: Callable[[str], None]) -> None:
         path = self.root / binary.path
         if self._remote is None:
             raise InputError(f"{path} does not exist", hint="fill the store, or set 'binaries' to a mirror")
         try:
             if self._from_releases:
-                self._download_release(binary)
+                self._download_release(binary, progress)
             else:
-                releases.download(f"{self._remote}/{binary.release_path}", path, self.digest(binary))
+                releases.download(f"{self._remote}/{binary.release_path}", path, self.digest(binary), progress)
         except ScalerError as e:
             copy = f"copy the file from another machine's store to {path}, or set 'binaries' to a mirror that has it"
             e.hint = f"{e.hint}; or {copy}" if e.hint else copy
             raise
 
-    def _download_release(self, binary: Binary) -> None:
+    def _download_release(self, binary: Binary, progress: Callable[[str], None]) -> None:
         """Download ``binary`` from its project. Other files of its archive are kept if they match the manifest."""
         component, version, arch, name = binary
         path, wanted, release = self.root / binary.path, self.digest(binary), releases.RELEASES.get(component)
         if release and release.by_file:
             releases.must_be_online()
-            releases.download(release.url(version, arch, name), path, wanted)
+            releases.download(release.url(version, arch, name), path, wanted, progress)
             return
-        with releases.unpack(component, version, arch, [name], self.root, progress=lambda _: None) as fresh:
+        with releases.unpack(component, version, arch, [name], self.root, progress=progress) as fresh:
             if (found := sha256(fresh / name)) != wanted:
                 raise IntegrityError(
                     f"the published {binary.path} has SHA-256 {found}, but {self._manifest_file} has {wanted}"
@@ -162,7 +162,7 @@ class Store:
         for binary in new:
             if self._remote and binary.path in self._manifest and not (self.root / binary.path).is_file():
                 progress(f"downloading {binary.path}")
-            self.path(binary)
+            self.path(binary, progress)
 
 
 def read_manifest(path: Path, *, hint: str = "") -> dict[str, str]:

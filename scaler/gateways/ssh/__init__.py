@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
+    from scaler.gateways.meter import Meter
     from scaler.gateways.ssh.stream import Stream
     from scaler.model.inventory import Connection, Host
 
@@ -113,7 +114,7 @@ class StreamingSsh(Ssh, Protocol):
 class SshFiles(Ssh, Protocol):
     """SSH that can also copy files to this machine."""
 
-    def fetch(self, host: Host, path: str, target: Path) -> None:
+    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None) -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically."""
 
 
@@ -283,7 +284,7 @@ class ParamikoSsh:
         stream.write(before.encode())
         return stream
 
-    def fetch(self, host: Host, path: str, target: Path) -> None:
+    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None) -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically.
 
         Raises IntegrityError if the copy does not have the digest of ``sha256sum`` on the host.
@@ -291,6 +292,8 @@ class ParamikoSsh:
         output = self.run(host, ["sha256sum", path], timeout=600)
         if output.status != 0:
             raise ScalerError(f"{host.name}: {path} cannot be read: {output.err.strip()}")
+        if meter:
+            meter.expect(int(self.run(host, ["stat", "-L", "-c", "%s", path]).out or 0))
         line, before = _as_root(host.connection, ["cat", path])
         partial = target.with_name(f".{target.name}.partial")
         found = hashlib.sha256()
@@ -302,6 +305,8 @@ class ParamikoSsh:
                 while block := reader.read(_BLOCK):
                     found.update(block)
                     file.write(block)
+                    if meter:
+                        meter.add(len(block))
                 file.flush()
                 os.fsync(file.fileno())
             if found.hexdigest() != output.out.split()[0].lstrip("\\"):
@@ -597,9 +602,9 @@ class RetryingSsh:
         """Start ``argv`` as root on ``host``, without a retry."""
         return self._ssh.open(host, argv)
 
-    def fetch(self, host: Host, path: str, target: Path) -> None:
+    def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None) -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
-        self._ssh.fetch(host, path, target)
+        self._ssh.fetch(host, path, target, meter)
 
 
 def run_with_retries(

@@ -42,7 +42,7 @@ class ChannelStream:
         with self._explained():
             while line := self._reader.readline():
                 if not self._mark:
-                    return line
+                    return bytes(line)
                 if line.endswith(self._mark):
                     self._mark = b""
             channel = self._reader.channel

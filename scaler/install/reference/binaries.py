@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from contextlib import suppress
 from functools import partial
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import IntegrityError, PreflightError, ScalerError
@@ -12,6 +13,7 @@ from scaler.facts.scripts.transfer import elf
 from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import sha256, write_atomically
 from scaler.gateways.local.places import cache_dir
+from scaler.gateways.meter import Meter
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, host_script, on_each
 from scaler.install.transfer import HostFile
 from scaler.model.base import Value
@@ -81,11 +83,13 @@ def host_files(entries: Iterable[Mapping[str, Any]]) -> list[HostFile]:
     ]
 
 
-def with_fetch(files: Iterable[HostFile], ssh: SshFiles, host: Host | None) -> list[HostFile]:
+def with_fetch(
+    files: Iterable[HostFile], ssh: SshFiles, host: Host | None, progress: Callable[[str], None]
+) -> list[HostFile]:
     """Return ``files``; those that this machine lacks are copied from ``host`` when they are needed here."""
 
     def fetch(file: HostFile) -> None:
-        fetch_programs(ssh, [host] if host else [], {file.dest: Program(sha256=file.digest)}, lambda _: None)
+        fetch_programs(ssh, [host] if host else [], {file.dest: Program(sha256=file.digest)}, progress)
 
     return [file if file.path.exists() else file._replace(fetch=partial(fetch, file)) for file in files]
 
@@ -134,7 +138,7 @@ def fetch_programs(
         for host in hosts:
             progress(f"copying {path} from {host.name}")
             try:
-                _fetch(ssh, host, path, target)
+                _fetch(ssh, host, path, target, Meter(PurePosixPath(path).name, progress))
                 break
             except ScalerError as e:
                 errors.append(e.message)
@@ -145,10 +149,10 @@ def fetch_programs(
             )
 
 
-def _fetch(ssh: SshFiles, host: Host, path: str, target: Path) -> None:
+def _fetch(ssh: SshFiles, host: Host, path: str, target: Path, meter: Meter) -> None:
     copy = target.with_name(secrets.token_hex(8))
     try:
-        ssh.fetch(host, path, copy)
+        ssh.fetch(host, path, copy, meter)
         if sha256(copy) != target.name:
             raise IntegrityError(f"the file on {host.name} has a different SHA-256")
         copy.replace(target)

@@ -268,7 +268,8 @@ class ModelNodes(NodeInstaller):
         """Return the model's programs and images; programs that planning has left on the running node are fetched."""
         del host
         files = binaries.host_files(bundle.binary_files(self._model, self._source.images))
-        return binaries.with_fetch(files, context.ssh, context.cluster.hosts().get(self._source.compared))
+        source = context.cluster.hosts().get(self._source.compared)
+        return binaries.with_fetch(files, context.ssh, source, context.say_in_any_step)
 
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
         """Return the model's bundle, with the routes to all other nodes and the masters that are in service."""

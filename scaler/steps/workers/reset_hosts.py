@@ -8,9 +8,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
+from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
-from scaler.install.workers import CACHE
 from scaler.steps.base import NoUndo, run_playbook, without
 from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity

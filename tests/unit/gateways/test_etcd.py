@@ -111,7 +111,7 @@ class Shells:
                     return SshResult(0, run(["sh", "-c", script, "sh", file.name]).out, "")
         raise AssertionError(f"no such program: {argv}")
 
-    def fetch(self, host: Host, path: str, target: Path) -> None:
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None) -> None:
         del host
         if self.damaged:
             raise IntegrityError(f"{path} did not arrive whole")

@@ -49,7 +49,7 @@ class Login:
         result = run(argv, stdin=stdin, timeout=timeout, check=False, env=self.variables)
         return SshResult(result.status, result.out, result.err)
 
-    def fetch(self, host: Host, path: str, target: Path) -> None:
+    def fetch(self, host: Host, path: str, target: Path, _meter: object = None) -> None:
         del host, path, target
 
 

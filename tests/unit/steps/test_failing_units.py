@@ -4,7 +4,7 @@ import os
 import sys
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
@@ -42,7 +42,7 @@ def running(directory: Path, *, restarts: int, seconds: float) -> StepContext:
     for name, output in {"systemctl": state, "journalctl": 3 * CRASH + START}.items():
         (directory / name).write_text(f"#!/bin/sh\ncat <<'END'\n{output}END\n")
         (directory / name).chmod(0o755)
-    return replace(Fakes(directory, [NODE]).context, ssh=LocalSsh(directory))
+    return replace(Fakes(directory, [NODE]).context, ssh=cast("Any", LocalSsh(directory)))
 
 
 def test_a_unit_that_has_run_for_minutes_does_not_fail(tmp_path: Path) -> None:

@@ -1,7 +1,7 @@
 """Receive and serve files for one run of scaler; it ends when its standard input does.
 
-Each request is a line of JSON, and so is each response. A file is named by the SHA-256 of its content; a compressed one
-has that name and a suffix.
+Each request is a line of JSON that names a method of Agent; each response is a line of JSON too. A file is named by the
+SHA-256 of its content; a compressed one has that name and a suffix.
 """
 
 import contextlib
@@ -41,7 +41,7 @@ def run(files: List[Json], directory: str, cache: str, *, flush: bool = False) -
     for line in iter(sys.stdin.buffer.readline, b""):
         request = json.loads(line.decode())
         try:
-            {"download": agent.download, "receive": agent.receive, "serve": agent.serve}[request.pop("do")](**request)
+            getattr(agent, request.pop("do"))(**request)
         except _ERRORS as e:
             agent.respond(str(getattr(e, "reason", e)) or type(e).__name__)
         else:

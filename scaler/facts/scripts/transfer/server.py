@@ -42,8 +42,8 @@ class FileServer(socketserver.ThreadingTCPServer):
     def serve_while_open(self, control: BinaryIO) -> None:
         """Serve until ``control`` is closed, or no byte was sent for IDLE_SECONDS."""
         while time.monotonic() - self.active_at < scaled(IDLE_SECONDS):
-            ready = select.select([control, self.socket], [], [], 1)[0]
-            if control in ready:
+            ready = select.select([control.fileno(), self.fileno()], [], [], 1)[0]
+            if control.fileno() in ready:
                 return
             if ready:
                 self.handle_request()

@@ -8,9 +8,10 @@ import pytest
 from scaler import assets
 from scaler.app.workers.prefetch import PrefetchPlan, choose, prepare
 from scaler.errors import InputError, PreflightError
+from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.ssh import SshResult
 from scaler.install.binaries import worker_binaries
-from scaler.install.workers import CACHE, roles_of
+from scaler.install.workers import roles_of
 from scaler.preflight import probe
 from scaler.preflight.leftovers import OF_WORKERS
 from scaler.steps.workers.prefetch_hosts import PREFETCH_HOSTS as STEP

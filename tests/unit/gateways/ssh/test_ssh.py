@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 import socket
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import paramiko
 import pytest
@@ -96,7 +96,7 @@ def test_patience_begins_with_the_loss(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def patient(answers: Answers, clock: FakeClock) -> RetryingSsh:
-    return RetryingSsh(answers, clock, 60)
+    return RetryingSsh(cast("Any", answers), clock, 60)
 
 
 @pytest.mark.parametrize("error", [LostError("n1: lost while running cat"), UnreachableError("n1: no answer")])
