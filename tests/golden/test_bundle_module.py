@@ -323,7 +323,7 @@ def packed(tmp_path: Path, *texts: str) -> str:
         for text in texts:
             member = tmp_path / "member"
             member.write_bytes(gzip.compress(text.encode()))
-            archive.add(member, arcname=sha256(text))
+            archive.add(member, arcname=f"{sha256(text)}.gz")
     return str(path)
 
 
