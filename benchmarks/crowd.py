@@ -1,7 +1,8 @@
 """Fill a lab's cluster with Nodes that have no host: ``python -m benchmarks.crowd LAB COUNT``; 0 removes them.
 
-Each is Ready, has 30 images, and is a worker in the inventory. Their addresses are in a part of the labs' range that no
-lab has. Smoke tests need a peer with a kubelet, so add one real worker first.
+Each is Ready and cordoned, has 30 images and a pod CIDR of its own, and is a worker in the inventory. Their addresses are
+in a part of the labs' range that no lab has. Smoke tests need a peer with a kubelet, so add one real worker first. For
+more than 250, create the lab with ``--set pod_cidr_node_mask=29``.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from scaler.gateways.kube import JsonObject
+    from scaler.lab.machine import LabMachine
 
 ADDRESSES = list(SUBNETS.subnets(new_prefix=19))[-1]
 # After the names of real hosts, which are therefore the first peers of smoke tests.
@@ -46,6 +48,8 @@ _IMAGES = [
     }
     for image in (f"scaler.local/benchmark/service-{number}" for number in range(30))
 ]
+# The second is the taint that kube-controller-manager wants on a cordoned Node.
+_TAINTS = [{"key": key, "effect": "NoSchedule"} for key in (LABEL, "node.kubernetes.io/unschedulable")]
 _CONDITIONS = {"MemoryPressure": "False", "DiskPressure": "False", "PIDPressure": "False", "Ready": "True"}
 # The annotation that kube-controller-manager wants on each Node, by the most Nodes that it is for.
 _TTL = {100: "0", 500: "15", 1000: "30", 2000: "60", ADDRESSES.num_addresses: "300"}
@@ -60,14 +64,25 @@ class Crowd:
         self._kube = Kube.connect(cluster.settings.admin_kubeconfig)
         self._hosts = {host.name: host for host in lab.find_hosts(name)}
         self._master = self._hosts[cluster.masters[0].name]
+        # From the end: kube-controller-manager gives real nodes the first ones.
+        self._pod_cidrs = [*IPv4Network(self._settings.pod_cidr).subnets(new_prefix=self._settings.pod_cidr_node_mask)]
+        self._pod_cidrs.reverse()
 
     def resize(self, count: int) -> None:
         """Let the API and the inventory have exactly ``count`` of them; with 0 the cluster is as it was before."""
         if not 0 <= count < ADDRESSES.num_addresses - 1:
             raise LabError(f"{ADDRESSES} has no room for {count} hosts")
+        if count + len(self._hosts) > len(self._pod_cidrs):
+            raise LabError(
+                f"the pod network has only {len(self._pod_cidrs)} pod CIDRs",
+                hint="create the lab with --set pod_cidr_node_mask=29",
+            )
         if any(ADDRESSES.overlaps(taken) for taken in machine_networks() if taken.prefixlen):
             raise LabError(f"{ADDRESSES} is in use on this machine")
-        wanted = {f"{_PREFIX}{number:04}": str(ADDRESSES[number]) for number in range(1, count + 1)}
+        wanted = {f"{_PREFIX}{number:04}": number for number in range(1, count + 1)}
+        for host in self._hosts.values():
+            if host.running:
+                _set_routes(host, present=count > 0)
         there = {node["metadata"]["name"] for node in self._kube.get(resources.NODES, labels=LABEL, metadata_only=True)}
         if there != set(wanted) or not count:
             with self._without_watchers():
@@ -109,32 +124,37 @@ class Crowd:
             self._master.exec(["tee", f"{_DROP_IN}/benchmark.conf"], stdin=text)
         self._master.exec(["systemctl", "daemon-reload"])
 
-    def _create(self, name: str, address: str, count: int) -> None:
-        settings = self._settings
-        # All share the last pod CIDR: the lab's network has 256, and a Node without one would be given one.
-        pods = IPv4Network(settings.pod_cidr)
-        cidr = IPv4Network((pods[-1], settings.pod_cidr_node_mask), strict=False)
-        body = node(name, address, str(cidr), settings.kubernetes_version, count)
+    def _create(self, name: str, number: int, count: int) -> None:
+        address, pod_cidr = str(ADDRESSES[number]), str(self._pod_cidrs[number - 1])
+        body = node(name, address, pod_cidr, self._settings.kubernetes_version, count)
         self._kube.create([body])
         # The API server adds the taint not-ready to each new Node.
-        self._kube.patch(resources.NODES, name, {"spec": {"taints": body["spec"]["taints"]}})
+        self._kube.patch(resources.NODES, name, {"spec": {"taints": _TAINTS}})
 
-    def _write_inventory(self, wanted: dict[str, str]) -> None:
+    def _write_inventory(self, wanted: dict[str, int]) -> None:
         yaml = YAML()
         lines = self._hosts_file.read_text(encoding="utf-8").splitlines(keepends=True)
         tree = yaml.load("".join(line for line in lines if not line.lstrip().startswith(_PREFIX)))
         workers = tree["all"]["children"]["workers"]
         hosts = workers["hosts"] = workers["hosts"] or CommentedMap()
-        for name, address in wanted.items():
-            hosts[name] = CommentedMap(ansible_host=address)
+        for name, number in wanted.items():
+            hosts[name] = CommentedMap(ansible_host=str(ADDRESSES[number]))
             hosts[name].fa.set_flow_style()
         if hosts:
             hosts.fa.set_block_style()
         yaml.dump(tree, self._hosts_file)
 
 
+def _set_routes(host: LabMachine, *, present: bool) -> None:
+    """Let the kernel of ``host`` accept ADDRESSES as gateways, like neighbours, but send no packet to them."""
+    device = host.exec(["ip", "-o", "address", "show", "to", str(host.address)]).out.split()[1]
+    # Packets take the route with the lowest metric; the check of a gateway reads only routes to a link.
+    for route in (["unreachable", str(ADDRESSES), "metric", "1"], [str(ADDRESSES), "dev", device, "metric", "2"]):
+        host.exec(["ip", "route", "replace" if present else "delete", *route], check=present)
+
+
 def node(name: str, address: str, pod_cidr: str, version: str, count: int) -> JsonObject:
-    """Return a Ready Node as its kubelet would report it, in a cluster of ``count``; no pod is scheduled on it."""
+    """Return a Ready, cordoned Node as its kubelet would report it, in a cluster of ``count``."""
     now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
     times = {"lastHeartbeatTime": now, "lastTransitionTime": now}
     identity = hashlib.sha256(name.encode()).hexdigest()[:32]
@@ -150,7 +170,7 @@ def node(name: str, address: str, pod_cidr: str, version: str, count: int) -> Js
             "labels": {**labels, "kubernetes.io/hostname": name, LABEL: "true"},
             "annotations": {"node.alpha.kubernetes.io/ttl": ttl},
         },
-        "spec": {"podCIDR": pod_cidr, "podCIDRs": [pod_cidr], "taints": [{"key": LABEL, "effect": "NoSchedule"}]},
+        "spec": {"podCIDR": pod_cidr, "podCIDRs": [pod_cidr], "unschedulable": True, "taints": _TAINTS},
         "status": {
             "addresses": [{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}],
             "capacity": capacity,

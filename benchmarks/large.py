@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import os
+import sys
+import time
 from typing import TYPE_CHECKING, Any
 
 from benchmarks.bed import wait_until_idle
 from benchmarks.contenders import with_scaler
 from benchmarks.crowd import LABEL, Crowd, fence
+from benchmarks.program import _MAIN
+from benchmarks.samples import Sample
 from scaler.gateways.kube import resources
+from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
     from benchmarks.bed import Bed
-    from benchmarks.samples import Recorder, Sample
+    from benchmarks.samples import Recorder
 
 FEW = 5
 # The first finds an inventory that was just edited.
@@ -48,9 +54,14 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, many: int, *, restore: bo
 
 
 def _status(bed: Bed, count: int) -> Sample:
-    outcome = bed.scaler.run("status", "--cluster", str(bed.lab.inventory), succeeds=False)
-    outcome.sample.figures["complete"] = is_complete(outcome.data, count)
-    return outcome.sample
+    """Time status as text; whether it is complete is read from a second run, as JSON."""
+    argv = ["status", "--cluster", str(bed.lab.inventory)]
+    env = {"PYTHONPATH": str(bed.scaler.source), "SCALER_STATE_DIR": str(bed.scaler.state)}
+    load, began = os.getloadavg()[0], time.monotonic()
+    done = run([sys.executable, "-c", _MAIN, *argv], timeout=120, check=False, env=env, cwd=bed.scaler.source)
+    seconds = time.monotonic() - began
+    complete = done.status == 0 and is_complete(bed.scaler.run(*argv, succeeds=False).data, count)
+    return Sample(seconds=seconds, load=load, figures={"complete": complete})
 
 
 def is_complete(status: dict[str, Any], count: int) -> bool:
