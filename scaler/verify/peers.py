@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
@@ -13,7 +14,7 @@ from scaler.model.state import Node
 from scaler.pki.approval import waiting
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Host
@@ -39,18 +40,25 @@ class Peers(NamedTuple):
 def candidates(kube: Kube, names: Sequence[str], least_preferred: Sequence[str]) -> list[Node]:
     """Return the Nodes from which to choose peers for the nodes ``names``.
 
-    In a large cluster, read only the first Nodes by name and a few of the nodes in ``least_preferred``. Read all Nodes
-    if too few of the first Nodes are Ready and schedulable.
+    In a large cluster, read only the first Nodes by name and a few of the nodes in ``least_preferred``. If too few of
+    the first Nodes are Ready and schedulable, read on until there are enough.
     """
     others, limit = {*names, *least_preferred}, len(names) + len(least_preferred) + PEERS + _FALLBACK_PEERS
     first = [Node.model_validate(each) for each in kube.get(resources.NODES, limit=limit)]
-    suitable = [node for node in first if node.name not in others and node.ready and not node.spec.unschedulable]
     if len(first) < limit:
         return first
-    if len(suitable) < _FALLBACK_PEERS // 2:
-        return api.nodes(kube)
-    missing = set(least_preferred) - {node.name for node in first}
-    return first + (api.nodes(kube, sorted(missing)[:PEERS]) if missing else [])
+    found = {node.name: node for node in first}
+
+    def complete(suitable: Callable[[Node], bool], fields: str = "") -> None:
+        lacking = _FALLBACK_PEERS // 2 - sum(node.name not in others and suitable(node) for node in found.values())
+        unread = (node for node in kube.scan(resources.NODES, Node, fields=fields) if node.name not in found)
+        more = islice((node for node in unread if node.name not in others and suitable(node)), max(lacking, 0))
+        found.update({node.name: node for node in more})
+
+    complete(lambda node: node.ready and not node.spec.unschedulable, "spec.unschedulable!=true")
+    complete(lambda node: node.ready)
+    missing = set(least_preferred) - found.keys()
+    return [*found.values(), *(api.nodes(kube, sorted(missing)[:PEERS]) if missing else [])]
 
 
 def choose_peers(

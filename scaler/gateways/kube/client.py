@@ -145,13 +145,16 @@ class Kube:
             objects += ({**item, "apiVersion": each.api_version, "kind": each.kind} for item in items)
         return objects
 
-    def scan(self, resource: Resource, model: type[M], *, labels: str = "", metadata_only: bool = False) -> Iterator[M]:
+    def scan(
+        self, resource: Resource, model: type[M], *, labels: str = "", fields: str = "", metadata_only: bool = False
+    ) -> Iterator[M]:
         """Yield the objects of all namespaces as ``model``; a page is read only when its first object is needed.
 
         This is for long lists: fields that the model does not have never become objects of Python.
         """
         path, accept = self._resolve(resource).path(), _METADATA if metadata_only else _JSON
-        query, parse = {"limit": PAGE_SIZE, "labelSelector": labels}, ListPage[model].model_validate_json  # type: ignore[valid-type]
+        query = {"limit": PAGE_SIZE, "labelSelector": labels, "fieldSelector": fields}
+        parse = ListPage[model].model_validate_json  # type: ignore[valid-type]
         while True:
             page = self._parsed(parse, "GET", path, f"list {resource}", query=query, accept=accept)
             yield from page.items or ()

@@ -1,11 +1,12 @@
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler.errors import ScalerError
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
+from scaler.verify.peers import candidates, choose_peers
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.kubelets import serving_spec
 from tests.messages import naming
@@ -84,3 +85,25 @@ def test_a_node_under_pressure_is_the_last_choice(fakes: Fakes) -> None:
     fakes.kube.of("Node")["old1"]["status"]["conditions"].append({"type": "DiskPressure", "status": "True"})
     STEP.apply(fakes.context, fakes.hosts)
     assert peers(fakes) == {"old2", "old3", "old4"}
+
+
+@pytest.mark.parametrize(
+    ("others", "last", "lists"),
+    [
+        # The fake API server compares fields as text.
+        ({"unschedulable": "true"}, {}, 2),
+        ({"ready": False}, {}, 8),
+        ({"ready": False}, {"unschedulable": "true"}, 8),
+    ],
+    ids=["cordoned", "not Ready", "only a cordoned node is Ready"],
+)
+def test_the_best_peer_is_found_behind_many_nodes_and_cordoned_nodes_are_not_read(
+    tmp_path: Path, others: dict[str, Any], last: dict[str, Any], lists: int
+) -> None:
+    kube = Fakes(tmp_path, hosts("n9")).kube
+    for number in range(1100):
+        kube.add_node(f"a{number:04}", **others)
+    kube.add_node("z", **last)
+    existing = candidates(kube, ["n9"], [])
+    assert sum(request.verb == "list" for request in kube.requests) <= lists
+    assert choose_peers(kube, ["n9"], existing, [], {}).names[0] == "z"
