@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from yaml import YAMLError
@@ -143,25 +144,41 @@ def _edit(
     if not os.access(path.resolve().parent, os.W_OK):
         raise InputError(f"{path.resolve().parent} is not writable, so {path.name} cannot be changed", hint=by_hand)
     parse = YamlFile if kind is SourceKind.YAML else IniFile
-    old = parse(path.read_bytes().decode())
-    folded = Folded(old, names)
+    old, folded = _fold(parse, path.read_bytes().decode(), frozenset(names))
     try:
         short = parse(folded.text)
         wanted = change(short, old)
-        new = parse(folded.unfold(str(short)))
+        unfolded = _unfold(old, folded, str(short), frozenset(names), frozenset(wanted))
     except YAMLError as e:
         raise _unsafe_edit_error(path, by_hand) from e
-    if not others_are_equal(old, new, wanted):
+    if unfolded is None:
         raise _unsafe_edit_error(path, by_hand)
-    before, after = parse(folded.text), parse(Folded(new, names).text)
+    edited, folded_again = unfolded
+    before, after = parse(folded.text), parse(folded_again)
     for name, groups in wanted.items():
         known = before.variables(name)
         if after.groups_of(name) != groups or (groups and known and after.variables(name) != known):
             raise _unsafe_edit_error(path, by_hand)
-    edited = str(new).encode()
     if write:
         replace(path, edited)
     return hashlib.sha256(edited).hexdigest()
+
+
+# A change checks its edit when it is planned and when it starts, and then writes it: parse the whole file once.
+@lru_cache(maxsize=1)
+def _fold(parse: type[File], text: str, names: frozenset[str]) -> tuple[File, Folded]:
+    """Return the file ``text``, which must not be edited, and its short form for an edit of the hosts ``names``."""
+    file = parse(text)
+    return file, Folded(file, names)
+
+
+@lru_cache(maxsize=1)
+def _unfold(
+    old: File, folded: Folded, short: str, names: frozenset[str], moved: frozenset[str]
+) -> tuple[bytes, str] | None:
+    """Return the whole file for the edited text ``short``, and its short form; None if more than ``moved`` differ."""
+    new = type(old)(folded.unfold(short))
+    return (str(new).encode(), Folded(new, names).text) if others_are_equal(old, new, moved) else None
 
 
 def others_are_equal(old: File, new: File, names: Collection[str]) -> bool:

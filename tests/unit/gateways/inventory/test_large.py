@@ -59,7 +59,9 @@ def test_folding_does_not_change_the_result_of_an_edit(
     assert folded == edit() != before.encode()
 
 
-def test_moving_many_hosts_parses_the_whole_file_twice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_checking_and_moving_many_hosts_parses_the_whole_file_twice(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     before = in_yaml({"masters": [0], "workers": range(1, 480), "standby": range(480, 500)})
     cluster, compose, sizes = inventory.read(written(tmp_path, before)), yaml.compose, list[int]()
 
@@ -68,10 +70,18 @@ def test_moving_many_hosts_parses_the_whole_file_twice(tmp_path: Path, monkeypat
         return compose(text, **how)
 
     monkeypatch.setattr(yaml, "compose", counting)
-    inventory.move(cluster, cluster.standby[:10], "workers")
+    for write_file in (False, False, True):
+        inventory.move(cluster, cluster.standby[:10], "workers", write=write_file)
     assert sum(size > len(before) / 10 for size in sizes) == 2
     after = in_yaml({"masters": [0], "workers": range(1, 490), "standby": range(490, 500)})
     assert cluster.hosts_file.read_text().split() == after.split()
+
+
+def test_a_checked_edit_is_not_written_in_place_of_another_edit_of_the_same_host(tmp_path: Path) -> None:
+    cluster = inventory.read(written(tmp_path, in_yaml({"masters": [0], "workers": range(1, 20), "standby": [20]})))
+    inventory.move(cluster, cluster.standby, "workers", write=False)
+    inventory.leave(cluster, [], cluster.standby, ["standby"])
+    assert "w20" not in inventory.read(cluster.hosts_file).hosts()
 
 
 @pytest.mark.parametrize(
