@@ -1,8 +1,8 @@
 """Fill a lab's cluster with Nodes that have no host: ``python -m benchmarks.crowd LAB COUNT``; 0 removes them.
 
-Each is Ready and cordoned, has 30 images and a pod CIDR of its own, and is a worker in the inventory. Their addresses are
-in a part of the labs' range that no lab has. Smoke tests need a peer with a kubelet, so add one real worker first. For
-more than 250, create the lab with ``--set pod_cidr_node_mask=29``.
+Each is Ready and cordoned, has 30 images and a pod CIDR of its own, and is a worker in the inventory. Their addresses
+are in a part of the labs' range that no lab has. Smoke tests need a peer with a kubelet, so add one real worker first.
+For more than 250, create the lab with ``--set pod_cidr_node_mask=29``.
 """
 
 from __future__ import annotations
@@ -61,7 +61,8 @@ class Crowd:
     def __init__(self, name: str) -> None:
         cluster = read_cluster(str(Lab(name).inventory))
         self._settings, self._hosts_file = cluster.settings, cluster.hosts_file
-        self._kube = Kube.connect(cluster.settings.admin_kubeconfig)
+        # Otherwise each of thousands of writes opens a connection.
+        self._kube = Kube.connect(cluster.settings.admin_kubeconfig).repeatable()
         self._hosts = {host.name: host for host in lab.find_hosts(name)}
         self._master = self._hosts[cluster.masters[0].name]
         # From the end: kube-controller-manager gives real nodes the first ones.

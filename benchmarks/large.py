@@ -18,6 +18,7 @@ from scaler.gateways.local.process import run
 if TYPE_CHECKING:
     from benchmarks.bed import Bed
     from benchmarks.samples import Recorder
+    from scaler.gateways.local.process import Completed
 
 FEW = 5
 # The first finds an inventory that was just edited.
@@ -39,10 +40,7 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, many: int, *, restore: bo
             bed.cluster.hosts_file.write_bytes(inventory)
             crowd.resize(count - real)
             wait_until_idle()
-            for case in _STATUS:
-                with fence() as packets:
-                    sample = _status(bed, count)
-                    sample.figures["packets"] = packets()
+            for case, sample in zip(_STATUS, _status(bed, count), strict=True):
                 recorder.add(case, count, sample)
             with fence() as packets:
                 sample = with_scaler(bed, [new])
@@ -53,15 +51,25 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, many: int, *, restore: bo
             crowd.resize(0)
 
 
-def _status(bed: Bed, count: int) -> Sample:
-    """Time status as text; whether it is complete is read from a second run, as JSON."""
-    argv = ["status", "--cluster", str(bed.lab.inventory)]
+def _status(bed: Bed, count: int) -> list[Sample]:
+    """Time status as text. A run is complete if it finds the cluster healthy, and a last one as JSON has all Nodes."""
+    argv, samples = ["status", "--cluster", str(bed.lab.inventory)], []
+    for _ in _STATUS:
+        with fence() as packets:
+            done, sample = _timed(bed, argv)
+            sample.figures |= {"complete": done.status == 0, "packets": packets()}
+        samples.append(sample)
+    if not is_complete(bed.scaler.run(*argv, succeeds=False).data, count):
+        for sample in samples:
+            sample.figures["complete"] = False
+    return samples
+
+
+def _timed(bed: Bed, argv: list[str]) -> tuple[Completed, Sample]:
     env = {"PYTHONPATH": str(bed.scaler.source), "SCALER_STATE_DIR": str(bed.scaler.state)}
     load, began = os.getloadavg()[0], time.monotonic()
     done = run([sys.executable, "-c", _MAIN, *argv], timeout=120, check=False, env=env, cwd=bed.scaler.source)
-    seconds = time.monotonic() - began
-    complete = done.status == 0 and is_complete(bed.scaler.run(*argv, succeeds=False).data, count)
-    return Sample(seconds=seconds, load=load, figures={"complete": complete})
+    return done, Sample(seconds=time.monotonic() - began, load=load)
 
 
 def is_complete(status: dict[str, Any], count: int) -> bool:
