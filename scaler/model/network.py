@@ -102,8 +102,10 @@ def network_driver(daemonset: str, pod_spec: Mapping[str, Any]) -> str:
 def on_one_subnet(one: str, others: Mapping[str, str]) -> tuple[list[str], list[str]]:
     """Split ``others`` (name to address) into those in the subnet of ``one`` (ADDRESS/PREFIX) and those outside."""
     subnet = ipaddress.ip_interface(one).network
-    inside = [name for name, address in others.items() if address and ipaddress.ip_address(address) in subnet]
-    outside = [name for name, address in others.items() if address and name not in inside]
+    inside, outside = list[str](), list[str]()
+    for name, address in others.items():
+        if address:
+            (inside if ipaddress.ip_address(address) in subnet else outside).append(name)
     return inside, outside
 
 

@@ -228,6 +228,7 @@ def supported(version: str) -> bool:
     return FIRST <= minor(version) <= LAST
 
 
+@cache
 def kubelet_may_join(kubelet: str, apiserver: str) -> bool:
     """Return whether the skew policy allows ``kubelet`` with ``apiserver``: never newer, n-2, from 1.28 on n-3."""
     behind = minor(apiserver)[1] - minor(kubelet)[1]

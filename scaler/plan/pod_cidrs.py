@@ -24,10 +24,10 @@ def count_free(pod_cidr: str, node_mask: int, used: Iterable[str]) -> int:
     taken: set[int] = set()
     for cidr in set(used):
         other = ipaddress.ip_network(cidr)
-        if other.version == network.version and other.overlaps(network):
-            begin = max(int(other.network_address) - first, 0) // size
-            end = min((int(other.broadcast_address) - first) // size, count - 1)
-            taken.update(range(begin, end + 1))
+        if other.version == network.version:
+            begin = int(other.network_address) - first
+            last = begin + (1 << (other.max_prefixlen - other.prefixlen)) - 1
+            taken.update(range(max(begin // size, 0), min(last // size + 1, count)))
     return count - len(taken)
 
 

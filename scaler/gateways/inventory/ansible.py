@@ -84,7 +84,10 @@ def decrypt_variables(path: Path, hosts: Mapping[str, Mapping[str, Any]]) -> dic
     secrets = {secret: name for name, value in nested.values() for secret in _encrypted(value)}
     known = _decrypted(path, secrets) if secrets else {}
     plain = {key: _plain(value, known) for key, (_, value) in nested.items()}
-    return {host: {name: plain.get(id(value), value) for name, value in each.items()} for host, each in hosts.items()}
+    changed = {key: value for key, value in plain.items() if value != nested[key][1]}
+    if not changed:
+        return {host: dict(each) for host, each in hosts.items()}
+    return {host: {name: changed.get(id(value), value) for name, value in each.items()} for host, each in hosts.items()}
 
 
 def decrypt_file(path: Path) -> str:
