@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-import os
-import sys
-import time
 from typing import TYPE_CHECKING, Any
 
 from benchmarks.bed import wait_until_idle
 from benchmarks.contenders import with_scaler
 from benchmarks.crowd import LABEL, Crowd, fence
-from benchmarks.program import _MAIN
-from benchmarks.samples import Sample
 from scaler.gateways.kube import resources
-from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
     from benchmarks.bed import Bed
-    from benchmarks.samples import Recorder
-    from scaler.gateways.local.process import Completed
+    from benchmarks.samples import Recorder, Sample
 
 FEW = 5
 # The first finds an inventory that was just edited.
@@ -53,23 +46,16 @@ def measure(recorder: Recorder, rounds: int, bed: Bed, many: int, *, restore: bo
 
 def _status(bed: Bed, count: int) -> list[Sample]:
     """Time status as text. A run is complete if it finds the cluster healthy, and a last one as JSON has all Nodes."""
-    argv, samples = ["status", "--cluster", str(bed.lab.inventory)], []
+    argv, samples = ["status", "--cluster", bed.scaler.inventory], []
     for _ in _STATUS:
         with fence() as packets:
-            done, sample = _timed(bed, argv)
+            done, sample = bed.scaler.timed(*argv)
             sample.figures |= {"complete": done.status == 0, "packets": packets()}
         samples.append(sample)
     if not is_complete(bed.scaler.run(*argv, succeeds=False).data, count):
         for sample in samples:
             sample.figures["complete"] = False
     return samples
-
-
-def _timed(bed: Bed, argv: list[str]) -> tuple[Completed, Sample]:
-    env = {"PYTHONPATH": str(bed.scaler.source), "SCALER_STATE_DIR": str(bed.scaler.state)}
-    load, began = os.getloadavg()[0], time.monotonic()
-    done = run([sys.executable, "-c", _MAIN, *argv], timeout=120, check=False, env=env, cwd=bed.scaler.source)
-    return done, Sample(seconds=time.monotonic() - began, load=load)
 
 
 def is_complete(status: dict[str, Any], count: int) -> bool:
