@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
 from scaler.model import versions
@@ -208,3 +210,10 @@ def test_gates_that_1_37_does_not_know_are_in_the_table(gate: str) -> None:
     row = facts().gates[gate]
     assert versions.exists_in("1.36.0", row)
     assert not versions.exists_in("1.37.0", row)
+
+
+def test_the_skew_policy_is_read_once_for_all_nodes_of_one_version(monkeypatch: pytest.MonkeyPatch) -> None:
+    read = Mock(return_value=facts())
+    monkeypatch.setattr(versions, "facts", read)
+    assert all(versions.kubelet_may_join("1.30.98", "1.31.99") for _ in range(100))
+    assert read.call_count == 1
