@@ -41,7 +41,7 @@ class Meter:
             elif self.done and now - self._reported >= _EVERY_SECONDS:
                 self._reported = now
                 left = _duration((self.total - self.done) * (now - self._began) / self.done)
-                self._report(Gauge(f"{self._what}: {self.done / 1e6:.0f} of {self.total / 1e6:.0f} MB, {left} left"))
+                self._report(Gauge(f"{self._what}: {self.done / 1e6:.0f} of {self.total / 1e6:.0f} MB ({left} left)"))
 
 
 def _duration(seconds: float) -> str:

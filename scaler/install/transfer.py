@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import json
 import threading
-from contextlib import ExitStack
-from functools import partial
+from contextlib import ExitStack, closing
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -20,7 +19,6 @@ from scaler.gateways.ansible import payload
 from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.meter import Meter
-from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import host_script, on_each
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
@@ -37,7 +35,6 @@ if TYPE_CHECKING:
 # How many hosts download from one host at a time.
 FAN_OUT = 4
 _BLOCK = 1 << 18
-_SWITCH_OFF = "set peer_transfer: false"
 
 
 class HostFile(NamedTuple):
@@ -120,7 +117,7 @@ class Transfer:
         beside_etcd: bool = False,
     ) -> None:
         self._ssh, self._settings, self._files, self._beside_etcd = ssh, settings, files, beside_etcd
-        self.sent, self.downloaded = Meter("sending files", say), Meter("hosts download files", say)
+        self.sent, self.downloaded = Meter("sending files", say), Meter("downloading files", say)
         # The SHA-256 of each file in the form in which it is transferred, by name.
         self._sha256 = {file.digest: file.digest for file in files}
         self._zstd = True
@@ -129,7 +126,7 @@ class Transfer:
         self._sources = SimpleQueue[_Agent | None]()
         self._clients: list[str] = []
         self._waiting: set[str] = set()
-        self._faults: dict[str, list[str]] = {}
+        self._faults: dict[tuple[str, str], list[str]] = {}
 
     def run(self, hosts: Sequence[Host], worker: Host | None) -> list[str]:
         """Bring the files to ``hosts``, from the running ``worker`` if it has them; return warnings."""
@@ -145,7 +142,14 @@ class Transfer:
         if len(agents) < len(hosts) or any(agent.missing for agent in agents.values()):
             for file in self._files:
                 file.fetch()
-        return [f"this machine sent the files to {host_list(names)}: {why}" for why, names in self._faults.items()]
+        return [
+            f"{cause}; scaler sent the binaries and images to {host_list(names or ['the hosts'])} itself{advice}"
+            for (cause, advice), names in self._faults.items()
+        ]
+
+    def _note_fault(self, cause: str, *hosts: Host, remedy: str = "") -> None:
+        advice = f"; {remedy}, or set peer_transfer: false in the inventory" if remedy else ""
+        self._faults.setdefault((cause, advice), []).extend(host.name for host in hosts)
 
     def _start(self, host: Host) -> _Agent:
         agent = _Agent(self._ssh, host, self._files, flush=self._beside_etcd)
@@ -171,8 +175,7 @@ class Transfer:
     def _add_sources(self, agent: _Agent | None) -> None:
         """Let FAN_OUT hosts download from ``agent``; without one, a single host begins."""
         source = agent
-        if agent and self._waiting and (error := self._serve(agent, self._clients)):
-            self._faults.setdefault(error, []).append("other hosts")
+        if agent and self._waiting and not self._serve(agent, self._clients):
             source = None
         for _ in range(FAN_OUT if agent else 1):
             self._sources.put(source)
@@ -180,29 +183,33 @@ class Transfer:
     def _from_outside(self, agent: _Agent, worker: Host | None) -> None:
         if worker:
             with self._outside:
-                source = catch_error(partial(self._start, worker))
-                if isinstance(source, ScalerError):
-                    self._faults.setdefault(source.with_hint, []).append(agent.host.name)
-                elif error := self._serve(source, [agent.host.address]):
-                    self._faults.setdefault(error, []).append(agent.host.name)
-                else:
-                    self._from_host(agent, source)
-                if isinstance(source, _Agent):
-                    source.stream.close()
+                self._from_worker(agent, worker)
         files = [{"name": file.digest, "size": file.size, "url": file.url} for file in agent.missing if file.url]
         if error := self._download(agent, files):
-            why = f"the mirror {self._settings.binaries}: {error}; let the hosts reach it, or {_SWITCH_OFF}"
-            self._faults.setdefault(why, []).append(agent.host.name)
+            cause = f"the download from {self._settings.binaries} failed: {error}"
+            self._note_fault(cause, agent.host, remedy="let the hosts reach this mirror")
 
-    def _serve(self, agent: _Agent, clients: Sequence[str]) -> str:
-        """Have ``agent`` serve its files; return the error."""
+    def _from_worker(self, agent: _Agent, worker: Host) -> None:
+        try:
+            source = self._start(worker)
+        except ScalerError as e:
+            self._note_fault(f"{worker.name} could not serve files ({e.message})", agent.host)
+            return
+        with closing(source.stream):
+            if self._serve(source, [agent.host.address]):
+                self._from_host(agent, source)
+
+    def _serve(self, agent: _Agent, clients: Sequence[str]) -> bool:
+        """Have ``agent`` serve its files; return whether it does."""
         port = self._settings.peer_transfer_port
         try:
             agent.request("serve", address=agent.host.address, port=port, clients=clients)
             error = agent.response().error
         except ScalerError as e:
-            return e.message
-        return error and f"{agent.host.name} cannot serve them on port {port}: {error}"
+            error = e.message
+        if error:
+            self._note_fault(f"{agent.host.name} could not serve files on port {port} ({error})")
+        return not error
 
     def _from_host(self, agent: _Agent, source: _Agent) -> bool:
         """Have ``agent`` download what ``source`` has of its missing files; return whether that succeeded."""
@@ -211,9 +218,8 @@ class Transfer:
         names = {name.partition(".")[0]: name for name in source.sizes if name in self._sha256}
         files = [{"name": n, "size": source.sizes[n], "url": f"{url}/{n}"} for d, n in names.items() if d in missing]
         if error := self._download(agent, files, agent.host.address):
-            why = f"the download from {source.host.name} failed: {error}"
-            advice = f"if a firewall is the cause, allow TCP port {port} between the hosts, or {_SWITCH_OFF}"
-            self._faults.setdefault(f"{why}; {advice}", []).append(agent.host.name)
+            remedy = f"if a firewall is the cause, allow TCP port {port} between the hosts"
+            self._note_fault(f"the download from {source.host.name} failed: {error}", agent.host, remedy=remedy)
         return not error
 
     def _download(self, agent: _Agent, files: Sequence[dict[str, Any]], address: str = "") -> str:

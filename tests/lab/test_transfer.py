@@ -55,13 +55,13 @@ def add_n3(cluster: Cluster) -> dict[str, Any]:
     code, envelope = cluster.add("n3")
     assert (code, envelope["data"]["added"]) == (0, ["n3"]), envelope
     assert envelope["data"]["plan"]["file_sources"] == {"amd64": "n1"}
-    return envelope
+    return dict(envelope["data"])
 
 
 def test_a_worker_serves_the_files_and_is_not_changed(cluster_with_n1: Cluster) -> None:
     cluster, n1 = cluster_with_n1, cluster_with_n1.hosts["n1"]
     before = cluster.tree("n1")
-    assert add_n3(cluster)["data"]["measures"]["payload_bytes"] == 0
+    assert add_n3(cluster)["measures"]["payload_bytes"] == 0
     assert cluster.hosts["n3"].exec(BINARIES).out == n1.exec(BINARIES).out
     assert (cluster.tree("n1"), n1.exec(["ss", "-Hltn", "sport", PORT]).out) == (before, "")
 
@@ -75,9 +75,9 @@ def test_a_worker_joins_with_the_right_files_although_its_source_fails(
     n1.exec(["tee", "/run/fault.sh"], stdin=FAULTS[fault])
     n1.exec(["systemd-run", "sh", "/run/fault.sh"])
     with slowed(cluster):
-        envelope = add_n3(cluster)
-    assert naming("this machine sent", "n3", cause) in envelope["warnings"]
-    assert envelope["data"]["measures"]["payload_bytes"] > 0
+        data = add_n3(cluster)
+    assert naming(cause, "scaler sent", "n3") in data["warnings"]
+    assert data["measures"]["payload_bytes"] > 0
     assert cluster.hosts["n3"].exec(BINARIES).out == right
 
 
@@ -91,7 +91,7 @@ def test_the_server_ends_when_scaler_is_killed(cluster_with_n1: Cluster) -> None
     argv = ("add-node", "n3", "--cluster", cluster.where.name, "--yes", "--output", "jsonl")
     with slowed(cluster), cluster.start(*argv) as running:
         assert running.stdout
-        assert any("MB, " in json.loads(line).get("message", "") for line in running.stdout), "no progress"
+        assert any(" left)" in json.loads(line).get("message", "") for line in running.stdout), "no progress"
         assert n1.exec(["ss", "-Hltn", "sport", PORT]).out
         running.kill()
         wait_until(lambda: not n1.exec(["ss", "-Hltn", "sport", PORT]).out, "the server has ended", timeout=15)

@@ -193,9 +193,10 @@ def _hosts(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
 def _transfer(plan: Plan, cluster: Cluster) -> Iterator[str]:
     """Yield which hosts serve binaries and images to others."""
     new = plan.hosts_of("adds-node", "installs-member", "prefetches")
-    servers = [*plan.file_sources.values(), *(["the new hosts, to each other"] if new[1:] else [])]
-    if servers and cluster.settings.peer_transfer:
-        yield f"Binaries and images are served on port {cluster.settings.peer_transfer_port} by: {'; '.join(servers)}"
+    sources = [*plan.file_sources.values(), *(["each other"] if new[1:] else [])]
+    if sources and cluster.settings.peer_transfer:
+        port = cluster.settings.peer_transfer_port
+        yield f"New hosts download missing binaries and images from {' and '.join(sources)} (port {port})"
 
 
 def _preparations(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 # Without a terminal, the rollback of many hosts has one line for this many.
 _UNDONE_PER_LINE = 25
+# For the spinner and the elapsed time.
+_SPINNER_COLUMNS = 8
 
 
 class _Elapsed:
@@ -72,13 +74,19 @@ class ProgressPrinter:
         elif event.kind == "undo-intent":
             self._print_undo(event)
         elif event.kind == "step-progress" and self._status is not None and not self._rolling_back:
-            self._label.text = ": ".join(filter(None, [steps.find(event.step).title, event.message]))
+            self._show(steps.find(event.step).title, event)
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
         elif event.kind == "lease-left":
             paragraph(self._report.err, f"warning: {event.message}", "yellow")
         else:
             self._print_outcome(event)
+
+    def _show(self, title: str, event: Event) -> None:
+        """Show the progress of a step beside the spinner; without the step's title if the line would be cut off."""
+        text = f"{title}: {event.message}" if event.message else f"{title} ({self._names(event.hosts)})"
+        fits = len(text) + _SPINNER_COLUMNS <= self._report.err.width
+        self._label.text = text if fits else event.message or text
 
     def _print_undo(self, event: Event) -> None:
         if not self._summarizes:

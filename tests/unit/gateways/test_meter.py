@@ -18,10 +18,10 @@ def test_bytes_and_the_time_left_are_reported_at_most_once_a_second() -> None:
     for _ in range(4):
         now[0] += 0.5
         meter.add(3_000_000)
-    assert said == ["sending files: 6 of 900 MB, 2 min 29 s left", "sending files: 12 of 900 MB, 2 min 28 s left"]
+    assert said == ["sending files: 6 of 900 MB (2 min 29 s left)", "sending files: 12 of 900 MB (2 min 28 s left)"]
     now[0] += 8
     meter.add(588_000_000)
-    assert said[-1] == "sending files: 600 of 900 MB, 5 s left"
+    assert said[-1] == "sending files: 600 of 900 MB (5 s left)"
     meter.add(300_000_000)
     assert said[-1] == ""
 
@@ -39,6 +39,6 @@ def test_a_short_transfer_reports_nothing() -> None:
 def test_only_a_terminal_shows_the_figures_and_they_leave_no_line(*, terminal: bool) -> None:
     report, screen = Report("add-node", Output.text), io.StringIO()
     report._console = Console(file=screen, force_terminal=terminal)
-    for message in (Gauge("kubelet: 6 of 90 MB, 14 s left"), Gauge()):
+    for message in (Gauge("kubelet: 6 of 90 MB (14 s left)"), Gauge()):
         report.say(message)
-    assert screen.getvalue() == ("kubelet: 6 of 90 MB, 14 s left\x1b[K\r\x1b[K\r" if terminal else "")
+    assert screen.getvalue() == ("kubelet: 6 of 90 MB (14 s left)\x1b[K\r\x1b[K\r" if terminal else "")
