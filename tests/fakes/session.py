@@ -79,6 +79,12 @@ class VerifiedStore:
         if self.error:
             raise self.error
 
+    def digest(self, binary: Binary) -> str:
+        return f"sha-of-{binary.name}"
+
+    def url_for_hosts(self, _binary: Binary) -> str:
+        return ""
+
     def path(self, binary: Binary) -> Path:
         del binary
         return self._kubelet

@@ -63,7 +63,12 @@ def test_a_worker_serves_the_files_and_is_not_changed(cluster_with_n1: Cluster) 
     before = cluster.tree("n1")
     assert add_n3(cluster)["measures"]["payload_bytes"] == 0
     assert cluster.hosts["n3"].exec(BINARIES).out == n1.exec(BINARIES).out
-    assert (cluster.tree("n1"), n1.exec(["ss", "-Hltn", "sport", PORT]).out) == (before, "")
+    assert n1.exec(["ss", "-Hltn", "sport", PORT]).out == ""
+    after = cluster.tree("n1")
+    # The smoke tests have run a pod there.
+    of_pods = ("/var/lib/kubelet", "/var/lib/cni", "/var/log")
+    changed = [path for path in before.keys() | after.keys() if before.get(path) != after.get(path)]
+    assert [path for path in changed if not path.startswith(of_pods)] == []
 
 
 @pytest.mark.parametrize(("fault", "cause"), [("dies half-way", "n1"), ("serves a wrong file", "SHA-256")])

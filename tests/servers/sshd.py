@@ -83,10 +83,11 @@ class _Login(paramiko.ServerInterface):
             _copy(process.stdout, channel.sendall)
             errors.join()
         # A round trip: paramiko confirms the command in another thread, and the channel must not close before that.
-        channel.get_transport().global_request("keepalive@openssh.com")
-        self._free += 1
-        channel.send_exit_status(process.returncode)
-        channel.close()
+        with contextlib.suppress(OSError, EOFError):
+            channel.get_transport().global_request("keepalive@openssh.com")
+            self._free += 1
+            channel.send_exit_status(process.returncode)
+            channel.close()
 
 
 def _feed(channel: paramiko.Channel, stdin: IO[bytes]) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from benchmarks import __main__ as benchmark
 from benchmarks import chart, large, report
-from benchmarks.samples import CURRENT, RELEASE, Recorder, Results, Sample
+from benchmarks.samples import CURRENT, DIRECT, RELEASE, SLOW, Recorder, Results, Sample
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -78,6 +78,17 @@ def test_no_median_hides_a_lost_write_or_a_long_gap() -> None:
     assert ["lost", "0", "1", ""] in rows(MASTERS)
     assert ["longest gap", "at most 0.1 s", "0.90 s", ""] in rows(MASTERS)
     assert ["time with two voting members", "120.0 s", "30.0 s", "0.25"] in rows(MASTERS)
+
+
+def test_the_slow_link_is_compared_with_no_limit_also_for_each_step() -> None:
+    traffic = {"worker_installed": {"sent": 92e6, "received": 1e6, "round_trips": 40}}
+    slow = Sample(seconds=45, load=1, steps={"worker_installed": 25}, traffic=traffic)
+    direct = Sample(seconds=30, load=1, steps={"worker_installed": 12})
+    eight = runs(70, sent=99e6, one_worker=90e6)
+    table = rows(results("network", {"4 workers": {SLOW: [slow], DIRECT: [direct]}, "8 workers": {SLOW: eight}}))
+    assert ["bytes sent for 8 workers ÷ the files of one", "99.0 MB", "90.0 MB", "1.10"] in table
+    assert ["4 workers: slow link ÷ no limit", "45.0 s", "30.0 s", "1.50"] in table
+    assert ["worker_installed", "12.0 s", "25.0 s", "92.0 MB", "1.0 MB", "40"] in table
 
 
 def test_what_was_not_measured_has_no_ratio() -> None:

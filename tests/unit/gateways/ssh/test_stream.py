@@ -50,3 +50,6 @@ def test_a_script_reads_requests_after_its_own_source(ssh: ParamikoSsh, target: 
     with closing(host_script.start(ssh, target, "transfer.agent.run", request)) as stream:
         stream.write(b'{"do": "receive", "files": []}\n')
         assert [json.loads(stream.read_line())["error"] for _ in range(2)] == ["", ""]
+        stream.write(b"no request\n")
+        with pytest.raises(UnreachableError, match="JSONDecodeError"):
+            stream.read_line()
