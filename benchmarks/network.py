@@ -24,15 +24,16 @@ if TYPE_CHECKING:
 LAB, ADOPTED = "bench", "bench-ad"
 MANY = 8
 _STATUS_RUNS = 3
+_HOME = WORK / "adopted"
 
 
 def measure(recorder: Recorder, rounds: int) -> None:
-    """Measure workers and status, then a worker of an adopted cluster, then masters."""
+    """Measure workers beside a running one, then the first workers and status, then masters."""
     try:
         bed = Bed(LAB, MANY, create=True)
         recorder.results.kubernetes = bed.cluster.settings.kubernetes_version
-        _workers(recorder, rounds, bed)
-        _adopted(recorder, rounds, bed)
+        _beside_a_worker(recorder, rounds, bed)
+        _first_workers(recorder, rounds, bed)
     finally:
         lab.down(ADOPTED)
         lab.down(LAB)
@@ -41,7 +42,7 @@ def measure(recorder: Recorder, rounds: int) -> None:
         recorder.add("add-master", variant, _timed(scaler, variant, "add-master", "m2", "m3", "--yes"))
 
 
-def _workers(recorder: Recorder, rounds: int, bed: Bed) -> None:
+def _first_workers(recorder: Recorder, rounds: int, bed: Bed) -> None:
     """Add workers to a cluster that has none, so that their files have to come from this machine."""
     previous = Scaler(LAB, check_out(PREVIOUS))
     compile_sources(previous.source)
@@ -66,36 +67,49 @@ def _workers(recorder: Recorder, rounds: int, bed: Bed) -> None:
                 recorder.add("status", each, _timed(bed.scaler, each, "status"))
 
 
-def _adopted(recorder: Recorder, rounds: int, bed: Bed) -> None:
-    """Add a second worker to each of two clusters; this machine has no file of the adopted one."""
-    bed.standby()
-    first, second = bed.workers[:2]
+def _beside_a_worker(recorder: Recorder, rounds: int, bed: Bed) -> None:
+    """Add one worker to each of two clusters that have one, and then four to the own cluster."""
+    first, *others = bed.workers
     bed.use([first])
     bed.scaler.change("add-node", first.name)
     inventory = bed.cluster.hosts_file.read_bytes()
-    home, where = WORK / "adopted", Lab(ADOPTED)
-    shutil.rmtree(home, ignore_errors=True)
+
+    def add(count: int, variant: str) -> Sample:
+        bed.use(others[:count])
+        sample = _timed(bed.scaler, variant, "add-node", *(host.name for host in others[:count]), "--yes")
+        bed.reset(others)
+        bed.cluster.hosts_file.write_bytes(inventory)
+        return sample
+
+    adopted, new = _adopt()
+    for case, variant in recorder.turns(rounds, [(case, v) for v in (DIRECT, SLOW) for case in ("adopted", "own")]):
+        if case == "own":
+            recorder.add(case, variant, add(1, variant))
+        else:
+            # As for the first worker after the adoption.
+            shutil.rmtree(_HOME / "cache" / "copied", ignore_errors=True)
+            recorder.add(case, variant, _timed(adopted, variant, "add-node", new, "--name", "n2", "--yes"))
+            recorder.add("remove-node", DIRECT, adopted.change("remove-node", "n2").sample)
+    lab.down(ADOPTED)
+    for variant in recorder.turns(rounds, (DIRECT, SLOW)):
+        recorder.add("4 more workers", variant, add(4, variant))
+
+
+def _adopt() -> tuple[Scaler, str]:
+    """Adopt a cluster with one worker, with a cache of its own; return scaler for it, and the empty host's address."""
+    where = Lab(ADOPTED)
+    shutil.rmtree(_HOME, ignore_errors=True)
+    _HOME.mkdir(parents=True)
     lab.down(ADOPTED)
     Scaler(ADOPTED).run("lab", "up", "--name", ADOPTED, "--layout", "kubeasz", "--workers", "2")
-    variables = {"SCALER_INVENTORIES": str(home), "SCALER_CACHE_DIR": str(home / "cache")}
-    adopted = Scaler(ADOPTED, cluster=str(home / ADOPTED), variables=variables)
-    adopted.forget()
-    hosts = {host.name: host for host in lab.find_hosts(ADOPTED)}
+    variables = {"SCALER_INVENTORIES": str(_HOME), "SCALER_CACHE_DIR": str(_HOME / "cache")}
+    scaler = Scaler(ADOPTED, cluster=str(_HOME / ADOPTED), variables=variables)
+    scaler.forget()
+    addresses = {host.name: str(host.address) for host in lab.find_hosts(ADOPTED)}
     login = ("--key", str(where.client_key), "--known-hosts", str(where.known_hosts))
-    home.mkdir(parents=True)
-    adopted.run("adopt", str(hosts["m1"].address), "--name", ADOPTED, *login)
-    shutil.copy(where.known_hosts, home / ADOPTED)
-    new = (str(hosts["n2"].address), "--name", "n2")
-    for case, variant in recorder.turns(rounds, [(case, v) for v in (DIRECT, SLOW) for case in ("own", "adopted")]):
-        if case == "own":
-            bed.use([second])
-            recorder.add(case, variant, _timed(bed.scaler, variant, "add-node", second.name, "--yes"))
-            bed.reset([second])
-            bed.cluster.hosts_file.write_bytes(inventory)
-        else:
-            shutil.rmtree(home / "cache" / "copied", ignore_errors=True)
-            recorder.add(case, variant, _timed(adopted, variant, "add-node", *new, "--yes"))
-            recorder.add("remove-node", DIRECT, adopted.change("remove-node", "n2").sample)
+    scaler.run("adopt", addresses["m1"], "--name", ADOPTED, *login)
+    shutil.copy(where.known_hosts, _HOME / ADOPTED)
+    return scaler, addresses["n2"]
 
 
 def _timed(scaler: Scaler, variant: str, *argv: str) -> Sample:

@@ -179,7 +179,8 @@ def _network(results: Results) -> Report:
         [
             ["A ÷ B", "A", "B", "ratio"],
             ["bytes sent for 8 workers ÷ the files of one", _megabytes(sent), _megabytes(one), _ratio(sent, one)],
-            times("4 workers: slow link ÷ no limit", "4 workers", SLOW, "4 workers", DIRECT),
+            times("4 workers beside one: slow link ÷ no limit", "4 more workers", SLOW, "4 more workers", DIRECT),
+            times("the first 4 workers: slow link ÷ no limit", "4 workers", SLOW, "4 workers", DIRECT),
             times("`status`: slow link ÷ no limit", "status", SLOW, "status", DIRECT),
             times("`add-master m2 m3`: slow link ÷ no limit", "add-master", SLOW, "add-master", DIRECT),
             times("a second worker, no limit: adopted ÷ own cluster", "adopted", DIRECT, "own", DIRECT),
@@ -202,7 +203,7 @@ def _steps(results: Results, case: str) -> list[list[str]]:
         )
         return [f"`{step}`", *map(_seconds, times), _megabytes(sent), _megabytes(received), f"{trips:.0f}"]
 
-    header = [f"steps for {case}", "no limit", "slow link", "sent", "received", "round trips"]
+    header = [f"steps for the first {case}", "no limit", "slow link", "sent", "received", "round trips"]
     return [header, *map(row, slow[0].traffic if slow else ())]
 
 

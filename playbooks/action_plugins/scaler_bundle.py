@@ -56,7 +56,10 @@ class ActionModule(HostModule):
         args["files"] = [self._file(entry, variables, store, digests, blobs) for entry in wanted]
         if args.pop("sent_ahead", False):
             args["sent"] = SENT_AHEAD
-            wait_until_sent(str(variables.get("scaler_sending", "")))
+            if lock := variables.get("scaler_sending"):
+                # Log in meanwhile: over a slow link that takes a dozen round trips.
+                self._low_level_execute_command("true", sudoable=False)
+                wait_until_sent(str(lock))
         args["units"] = [unit for unit in args.get("units", []) if unit.get("when", True)]
         # A play may have tasks for several bundles, and one that removes another bundle.
         bundle = f"{Path(args.get('receipt', _RECEIPT)).stem}-{args.get('state', 'present')}"

@@ -96,9 +96,9 @@ def sha256(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def test_the_host_is_contacted_only_when_the_sender_has_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_module_runs_only_when_the_sender_has_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     made, lock = acting(tmp_path, monkeypatch, files=[], sent_ahead=True), tmp_path / "sending"
-    monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {})
+    monkeypatch.setattr(made, "_low_level_execute_command", lambda *_, **__: {})
     sender, flock = lock.open("w"), fcntl.flock
     flock(sender, fcntl.LOCK_EX)
 

@@ -87,7 +87,7 @@ def test_the_slow_link_is_compared_with_no_limit_also_for_each_step() -> None:
     eight = runs(70, sent=99e6, one_worker=90e6)
     table = rows(results("network", {"4 workers": {SLOW: [slow], DIRECT: [direct]}, "8 workers": {SLOW: eight}}))
     assert ["bytes sent for 8 workers ÷ the files of one", "99.0 MB", "90.0 MB", "1.10"] in table
-    assert ["4 workers: slow link ÷ no limit", "45.0 s", "30.0 s", "1.50"] in table
+    assert ["the first 4 workers: slow link ÷ no limit", "45.0 s", "30.0 s", "1.50"] in table
     assert ["worker_installed", "12.0 s", "25.0 s", "92.0 MB", "1.0 MB", "40"] in table
 
 
