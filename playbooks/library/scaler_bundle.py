@@ -163,7 +163,8 @@ class Bundle(Staging):
             file for file in (with_manual_edits(each, written) for each in self.files) if differs(file, owner_of)
         ]
         binaries = {file["sha256"] for file in changed if "content" not in file}
-        self.local_digests = {digest for digest in binaries if in_cache(digest)}
+        installed = self.installed(binaries)
+        self.local_digests = {digest for digest in binaries if digest in installed or in_cache(digest)}
         missing = self.missing_digests(binaries)
         names = [file["dest"] for file in changed]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
@@ -183,7 +184,7 @@ class Bundle(Staging):
             # Read the state now. Later the directories have files of the units.
             before = {} if self.receipt.exists() else self.read_host_state()
             self.create_accounts()
-            answer["payload_bytes"] = self.stage(changed)
+            answer["payload_bytes"] = self.stage(changed, installed)
             self.validate(changed)
             self.make_empty_directories()
             self.keep_copies(changed, written)
@@ -194,6 +195,11 @@ class Bundle(Staging):
         started = run_units(self.units, self.running, restart, names, self.fail)
         answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
+
+    def installed(self, digests: Collection[str]) -> Dict[str, Path]:
+        """Return a destination that has the content already, for each of ``digests`` that has one."""
+        places = [(file["sha256"], Path(file["dest"])) for file in self.files if file["sha256"] in digests]
+        return {digest: path for digest, path in places if path.is_file() and digest_of(path) == digest}
 
     def report_undecided_edits(self, written: Written) -> None:
         """Exit and report the manually edited files that have no ``edit`` decision for their current content."""
@@ -248,9 +254,8 @@ class Bundle(Staging):
         lacking = [digest for digest in wanted if not in_cache(digest)]
         old = sorted(path for path in CACHE.iterdir() if path.name not in wanted) if CACHE.is_dir() else []
         # Files that a worker already has in place need not be sent for the cache.
-        self.local_digests = {
-            digest for digest in lacking if wanted[digest].is_file() and digest_of(wanted[digest]) == digest
-        }
+        installed = self.installed(lacking)
+        self.local_digests = set(installed)
         missing = self.missing_digests(lacking)
         changed = bool(lacking or old)
         names = [str(wanted[digest]) for digest in lacking] + [str(path) for path in old]
@@ -262,17 +267,17 @@ class Bundle(Staging):
         if missing or not changed:
             self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
         self.operation.outlive()
-        answer["payload_bytes"] = self.fill_cache({digest: wanted[digest] for digest in lacking})
+        answer["payload_bytes"] = self.fill_cache(lacking, installed)
         for path in old:
             path.unlink()
         self.module.exit_json(changed=True, **answer)
 
-    def fill_cache(self, lacking: Dict[str, Path]) -> int:
+    def fill_cache(self, lacking: List[str], installed: Dict[str, Path]) -> int:
         """Add each binary in ``lacking`` to the cache atomically; return the size of the archive in bytes."""
         common = {"mode": "0644", "owner": "root", "group": "root"}
         entries = [{"dest": str(CACHE / digest), "sha256": digest, **common} for digest in lacking]
         try:
-            size = self.stage_binaries(entries, lacking)
+            size = self.stage_binaries(entries, installed)
             self.rename_into_place(entries)
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); the cache is as it was")

@@ -94,7 +94,7 @@ class Staging:
                 if done.returncode != 0:
                     self.fail(f"user {user['name']} cannot be created: {done.stderr.strip()}")
 
-    def stage(self, changed: List[Dict[str, Any]]) -> int:
+    def stage(self, changed: List[Dict[str, Any]], installed: Dict[str, Path]) -> int:
         """Write every changed file beside its place, verified and flushed; return the archive's size in bytes."""
         try:
             for file in changed:
@@ -105,7 +105,7 @@ class Staging:
                     self.check_digest(
                         file, write_file(self.create_staged_file(file), file["mode"], self.owner_of(file), [content])
                     )
-            return self.stage_binaries([file for file in changed if file["dest"] not in self.staged], {})
+            return self.stage_binaries([file for file in changed if file["dest"] not in self.staged], installed)
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
 

@@ -420,6 +420,16 @@ def test_what_was_sent_ahead_is_not_requested_and_does_not_stay(tmp_path: Path, 
 
 
 @pytest.mark.usefixtures("cache")
+def test_a_binary_that_the_host_has_with_another_mode_or_name_is_not_requested(tmp_path: Path, asked: Any) -> None:
+    (tmp_path / "runc").write_text("r")
+    (tmp_path / "runc").chmod(0o600)
+    reply = asked(binary(tmp_path / "runc", "r"), binary(tmp_path / "copy", "r"), state="present")
+    assert (reply["changed"], reply["missing"]) == (True, [])
+    assert [(tmp_path / name).read_text() for name in ("runc", "copy")] == ["r", "r"]
+    assert (tmp_path / "runc").stat().st_mode == (tmp_path / "copy").stat().st_mode
+
+
+@pytest.mark.usefixtures("cache")
 def test_an_archive_that_is_cut_off_changes_nothing(tmp_path: Path, asked: Any) -> None:
     packed(tmp_path, "k")
     archive = tmp_path / "payload.tar"
