@@ -198,8 +198,8 @@ class Bundle(Staging):
 
     def installed(self, digests: Collection[str]) -> Dict[str, Path]:
         """Return a destination that has the content already, for each of ``digests`` that has one."""
-        places = [(file["sha256"], Path(file["dest"])) for file in self.files if file["sha256"] in digests]
-        return {digest: path for digest, path in places if path.is_file() and digest_of(path) == digest}
+        places = [(file["sha256"], Path(file["dest"])) for file in self.files if "content" not in file]
+        return {each: path for each, path in places if each in digests and path.is_file() and digest_of(path) == each}
 
     def report_undecided_edits(self, written: Written) -> None:
         """Exit and report the manually edited files that have no ``edit`` decision for their current content."""

@@ -423,7 +423,10 @@ def test_what_was_sent_ahead_is_not_requested_and_does_not_stay(tmp_path: Path, 
 def test_a_binary_that_the_host_has_with_another_mode_or_name_is_not_requested(tmp_path: Path, asked: Any) -> None:
     (tmp_path / "runc").write_text("r")
     (tmp_path / "runc").chmod(0o600)
-    reply = asked(binary(tmp_path / "runc", "r"), binary(tmp_path / "copy", "r"), state="present")
+    # As the action plugin sends a link: without a digest.
+    link = binary(tmp_path / "link", "") | {"link": "runc", "content": ""}
+    del link["sha256"]
+    reply = asked(binary(tmp_path / "runc", "r"), binary(tmp_path / "copy", "r"), link, state="present")
     assert (reply["changed"], reply["missing"]) == (True, [])
     assert [(tmp_path / name).read_text() for name in ("runc", "copy")] == ["r", "r"]
     assert (tmp_path / "runc").stat().st_mode == (tmp_path / "copy").stat().st_mode
