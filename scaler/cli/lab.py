@@ -171,6 +171,7 @@ def up(
         from scaler.lab.components import store as component_store
         from scaler.lab.layout import Lab
         from scaler.lab.layouts import build, combinations, docker
+        from scaler.model.component_versions import parse_requested
 
         installer = build.choose_layout(
             Lab(name),
@@ -194,7 +195,7 @@ def up(
         inventory.must_agree(Lab(name), balancer=loadbalancer, vip=vip, given=given)
         store = cache_dir() / "store"
         requested = {network.component: ""} if network.component else {}
-        requested |= inventory.components(components or ()) | ({"kubernetes": kubernetes} if kubernetes else {})
+        requested |= parse_requested(components or ()) | ({"kubernetes": kubernetes} if kubernetes else {})
         versions = inventory.requested_versions(Lab(name), requested)
         if installer is LabLayout.kubeadm:
             versions["kubeadm"] = versions["kubernetes"]

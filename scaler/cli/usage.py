@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
-from scaler import assets
 from scaler.cli.about import rejoin_words
 from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
@@ -26,17 +25,10 @@ _SYNONYMS = {
     **dict.fromkeys(("--inventory", "-i", "--context"), "--cluster"),
     **dict.fromkeys(("--json", "--format"), "--output"),
 }
-# Commands that users look for, and the pages that describe the task.
-_PAGES = {
-    "upgrade": {
-        "To upgrade Kubernetes": "how-to/prepare-an-upgrade.md",
-        "To upgrade scaler": "how-to/install-and-upgrade.md",
-    },
-}
 # The sections of scaler --help, in their order.
 SECTIONS = {
     "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
-    "Maintain": ("reboot", "repair", "defrag", "restore"),
+    "Maintain": ("upgrade", "reboot", "repair", "defrag", "restore"),
     "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot", "certs"),
     "API endpoint": ("set-endpoint", "add-loadbalancer", "remove-loadbalancer"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
@@ -109,13 +101,6 @@ class ScalerGroup(TyperGroup):
             if hasattr(e, "possibilities") and hasattr(e, "option_name"):
                 e.message += f". Options go after the command: {ctx.command_path} COMMAND {e.option_name} ..."
             raise
-
-    def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
-        """Return the command that ``args`` begin with; for a task without a command, name its page."""
-        if args[0] in _PAGES and not ctx.parent and not ctx.resilient_parsing:
-            pages = (f"\n{task}: {assets.page(page)}" for task, page in _PAGES[args[0]].items())
-            ctx.fail(f"No such command {args[0]!r}.{''.join(pages)}")
-        return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """Write each command with the first paragraph of its help; those of scaler itself in sections."""

@@ -219,6 +219,10 @@ class Run:
         needs_undo = has_undo([step for step in self.begun[name] if step in STEPS])
         return undoes and name in self.failed and name not in self.left and not needs_undo
 
+    def has_changed(self, host: str) -> bool:
+        """Return whether the run began a step on ``host`` that does more than copy binaries to it."""
+        return any(not has_tag(step, "stages-binaries") for step in self.begun.get(host, ()))
+
     def steps_to_undo(self, host: str) -> set[str]:
         """Return the steps started on ``host`` that may need an undo."""
         return {step for step in self.begun.get(host, ()) if step not in STEPS or has_undo([step])}
@@ -545,7 +549,7 @@ class History:
         hosts = self.incomplete_hosts(run)
         if run.kind.effect != "maintenance" or run.problem:
             return hosts
-        return {host for host in hosts if any(host in each.begun for each in self._chains[host])}
+        return {host for host in hosts if any(each.has_changed(host) for each in self._chains[host])}
 
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete, or may have: its journal has neither its hosts nor success."""

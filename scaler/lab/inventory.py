@@ -155,15 +155,6 @@ def _variables(lab: Lab) -> dict[str, Any]:
     return parsed
 
 
-def components(words: Sequence[str]) -> dict[str, str]:
-    """Return the versions that an operator requested, each as COMPONENT=VERSION."""
-    pairs = [word.partition("=") for word in words]
-    for word, (name, equals, version) in zip(words, pairs, strict=True):
-        if not (name and equals and version):
-            raise InputError(f"--with {word}: not COMPONENT=VERSION", hint="like --with etcd=3.6")
-    return {name: version for name, _, version in pairs}
-
-
 def _with(text: str, given: Mapping[str, str]) -> str:
     """Return ``text`` with the variables ``given``. Existing ones are replaced, new ones are added at the end."""
     for name, value in given.items():

@@ -13,7 +13,7 @@ from scaler.model import versions
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
 
 # The inventory's variable with the version of each component.
 VARIABLES = {
@@ -79,3 +79,12 @@ def newest(component: str, requested: str, table: Callable[[], Releases] = table
         releases = ", ".join(versions.release(each) for each in known)
         raise InputError(f"unknown {component} release {requested}", hint=f"one of {releases}, or a whole version")
     return found
+
+
+def parse_requested(words: Sequence[str]) -> dict[str, str]:
+    """Return the versions that an operator requested, each as COMPONENT=VERSION."""
+    pairs = [word.partition("=") for word in words]
+    for word, (name, equals, version) in zip(words, pairs, strict=True):
+        if not (name and equals and version):
+            raise InputError(f"--with {word}: not COMPONENT=VERSION", hint="like --with etcd=3.6")
+    return {name: version for name, _, version in pairs}

@@ -98,6 +98,7 @@ class VersionTable(Value):
     cgroup_v1: dict[Literal["maintenance", "refused"], str]
     etcd_default: dict[str, str]
     etcd_min: dict[str, str]
+    etcd_upgrades_from: dict[str, str]
     coredns_image: dict[str, str]
     skew: dict[str, int]
 

@@ -60,8 +60,8 @@ def _steps(plan: AnyPlan) -> object:
     """Return the steps in their order, or the steps of each host if the pods decide the order of the hosts."""
     # Whether new pods start is checked only while a node has pods to move.
     steps = [spec for spec in plan.steps if not spec.has("checks-pod-start")]
-    reboots, sizing = getattr(plan, "reboot", None), getattr(plan, "sizing", None)
-    if not (reboots or (sizing and sizing.chosen)):
+    rolling, sizing = getattr(plan, "is_rolling", False), getattr(plan, "sizing", None)
+    if not (rolling or (sizing and sizing.chosen)):
         return dict(enumerate(steps))
     by_host, largest_batch = dict[str, dict[int, object]](), dict[str, int]()
     for spec in steps:
@@ -69,8 +69,8 @@ def _steps(plan: AnyPlan) -> object:
         for name in spec.hosts or ("",):
             own = by_host.setdefault(name, {})
             own[len(own)] = _fields(spec) | {"hosts": None}
-    # The pods also split the batches of a reboot, whose limit is a field of the plan.
-    return {"by host": by_host, "largest batch": None if reboots else largest_batch}
+    # The pods also split the batches of a reboot or an upgrade, whose limit is a field of the plan.
+    return {"by host": by_host, "largest batch": None if rolling else largest_batch}
 
 
 def _fields(model: BaseModel) -> dict[str, object]:

@@ -15,6 +15,7 @@ from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
 from scaler.model.preparation import Preparation
+from scaler.model.upgrade import Upgrade
 from scaler.model.worker_model import WorkerModel
 from scaler.plan.candidates import Candidates, Effect
 from scaler.plan.catalog.changes import ChangeEntry, find_change
@@ -276,6 +277,7 @@ class Plan(AnyPlan):
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     restore: Restore | None = Field(default=None, exclude_if=lambda value: value is None)
+    upgrade: Upgrade | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
     # For defrag: the database of each etcd member, also of those that are skipped.
     databases: tuple[Database, ...] = Field(default=(), exclude_if=lambda databases: not databases)

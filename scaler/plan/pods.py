@@ -84,7 +84,7 @@ def as_lines(pods: Sequence[Leaving]) -> list[str]:
             if names:
                 lines.append(f"{node}: {fate.value}: {', '.join(names)}")
         if down := [_with_details(pod) for pod in here if pod.returns]:
-            lines.append(f"{node}: down during the reboot, since no other node accepts them: {', '.join(down)}")
+            lines.append(f"{node}: down while it is drained, since no other node accepts them: {', '.join(down)}")
         if pending := [_with_details(pod) for pod in here if pod.pending and not pod.returns]:
             lines.append(f"{node}: stay Pending, since no other node accepts them: {', '.join(pending)}")
         if returning := [pod.key for pod in here if pod.tolerates_cordon]:

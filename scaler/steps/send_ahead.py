@@ -43,7 +43,7 @@ def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_nod
             context.cluster.settings,
             files(alike[0]),
             context.say_in_any_step,
-            beside_etcd=of_node and context.is_master(alike[0]),
+            beside_etcd=of_node and (context.is_master(alike[0]) or alike[0] in context.cluster.etcd),
         )
         for warning in transfer.run(alike, worker):
             context.warn(warning)

@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
+from scaler.gateways.ssh import host_script
 from scaler.install.installer import node_installer
+from scaler.model.base import Value
 from scaler.model.logs import before_restart, cause
 from scaler.model.run_state import RunState
 from scaler.steps.base import must_run
@@ -16,6 +18,7 @@ if TYPE_CHECKING:
 
 
 SECONDS = 120
+RESTART_SECONDS = 200.0
 # Prints the units that run or are enabled, one per line. A command of its own, since the answer to the next one can be
 # lost, and when that is repeated nothing runs any more.
 ACTIVE = """
@@ -74,6 +77,18 @@ def start(context: StepContext, host: Host, *units: str) -> None:
         failed=f"{host.name}: {', '.join(units)} cannot be started again",
         timeout=SECONDS,
     )
+
+
+class _Restarted(Value):
+    error: str
+
+
+def restart(context: StepContext, host: Host, name: str, unit: str) -> str:
+    """Restart the ``unit`` of the component called ``name``; return systemctl's error, or nothing."""
+    request, failed = {"name": name, "unit": unit}, f"{name} was not restarted"
+    return host_script.read(
+        context.ssh, host, "renewal.restart", request, _Restarted, failed=failed, timeout=RESTART_SECONDS
+    ).error
 
 
 # A unit that runs now counts as failing if systemd has restarted it this often, the last time within these seconds.

@@ -12,6 +12,7 @@ from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
+from scaler.model.upgrade import COMPONENTS, NODE, HostUpgrade, Upgrade
 from scaler.plan.drain.forecast import Forecast
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
@@ -34,6 +35,7 @@ from scaler.plan.recipes import (
     replace_node,
     restore,
     set_endpoint,
+    upgrade,
 )
 from tests.unit.examples import cluster, host, node, settings, state
 
@@ -74,6 +76,7 @@ def host_plans() -> dict[str, Plan]:
         "add-loadbalancer m3": load_balancers.addition(with_vip, _hosts("m3")),
         "remove-loadbalancer m2": load_balancers.removal(with_vip, _hosts("m2"), dead=False, sets_peers=True),
         "reboot w1 m2 --run COMMAND": _reboot(large, "w1 m2"),
+        "upgrade --to VERSION --with etcd=VERSION": _upgrade(cluster()),
         "restore --dead m2,m3": _restore(large, "survivor", "m1"),
         "restore --snapshot FILE --dead m1,m2,m3": _restore(with_vip, "snapshot", "m4"),
         "defrag": defrag.plan(large, databases, full=False),
@@ -102,6 +105,15 @@ def pool_plans() -> dict[str, PoolPlan]:
 
 def _hosts(names: str) -> tuple[Host, ...]:
     return tuple(host(name, 20 * "mwe".index(name[0]) + 10 + int(name[1])) for name in names.split())
+
+
+def _upgrade(before: Cluster) -> Plan:
+    hosts = {"m1": HostUpgrade(components=COMPONENTS), "w1": HostUpgrade(components=NODE)}
+    change = Upgrade(versions={"kubernetes": "1.37.4", "etcd": "3.7.5"}, hosts=hosts)
+    states = upgrade.UpgradeStates(drained=hosts, begun=())
+    nodes = (spec for name in hosts for spec in upgrade.node_steps(before, change, [name], states))
+    steps = (*upgrade.control_plane_steps(before, change, snapshot=True), *nodes)
+    return Plan(change=upgrade.CHANGE, cluster="prod", hosts=_hosts("m1 w1"), steps=steps, adds_to="", upgrade=change)
 
 
 def _remove_nodes(names: str) -> Plan:

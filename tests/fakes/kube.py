@@ -60,6 +60,7 @@ class FakeKube(Kube):
         super().__init__(Loopback(self.handle), clock, attempts=1)
         self.clock = clock
         self.kubernetes = version
+        self.metrics_of: dict[str, str] = {}
         self.cidrs = list(cidrs)
         self.cidr_delay = 0.0
         self.down = ""
@@ -184,6 +185,8 @@ class FakeKube(Kube):
     def _answer_path(self, server: str, path: str) -> httpx.Response:
         if path == "/version":
             return httpx.Response(200, json={"gitVersion": f"v{self.kubernetes}"})
+        if path == "/metrics":
+            return httpx.Response(200, text=f"go_goroutines 100\n{self.metrics_of.get(server, '')}")
         assert path == "/readyz", path
         failed = "".join(f"[-]{name} failed: reason withheld\n" for name in self.failed_checks(server))
         return httpx.Response(

@@ -79,6 +79,9 @@ class VerifiedStore:
         if self.error:
             raise self.error
 
+    def trust(self, _digests: object) -> None:
+        pass
+
     def digest(self, binary: Binary) -> str:
         return f"sha-of-{binary.name}"
 

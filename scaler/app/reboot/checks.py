@@ -61,7 +61,7 @@ def inspect(
 ) -> Rebootable:
     """Read ``hosts``; raises GuardError if the API or etcd needs one of them, PreflightError if one is unhealthy."""
     boots = on_each(hosts, lambda host: boot.read(session.ssh, host, required=how.if_required))
-    earlier = {host.name: [run for run in chains.get(host.name, ()) if host.name in run.begun] for host in hosts}
+    earlier = {host.name: [run for run in chains.get(host.name, ()) if run.has_changed(host.name)] for host in hosts}
     begun = {name for name, runs in earlier.items() if runs}
     boot_ids = {name: boot_id for name in begun if (boot_id := _recorded_boot_id(name, earlier[name]))}
     rebooted = {name for name, old in boot_ids.items() if _has_rebooted(boots[name], old)}

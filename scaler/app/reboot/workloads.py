@@ -1,4 +1,4 @@
-"""Predict what a rolling reboot does to the workloads, batch by batch."""
+"""Predict what a rolling reboot or upgrade does to the workloads, batch by batch."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def forecasts(
                 moved.setdefault(pod.spec.node, []).append(pod)
             yield batch, result
             return
-        warning = f"{host_list(batch)} do not reboot together, since more pods of one workload would be down"
+        warning = f"{host_list(batch)} are not drained together, since more pods of one workload would be down"
         for part in parts:
             yield from ((group, each._replace(warnings=(*each.warnings, warning))) for group, each in predict(part))
 

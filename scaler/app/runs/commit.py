@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.inventory import fenced
+from scaler.gateways.inventory import fenced, variable_edits
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.git import WorkTree
 from scaler.gateways.local.process import ProcessError
@@ -50,6 +50,8 @@ class Committer:
                 files += endpoint.files_with_variable(cluster)
         if plan.endpoint:
             files += _endpoint_files(cluster, plan.endpoint.local_files)
+        if plan.upgrade:
+            files += [*variable_edits.files_with_versions(cluster), cluster.settings.binaries_manifest]
         # scaler edits no inventory that is a directory.
         self._files = self._tree.tracked(dict.fromkeys(file.resolve() for file in files if file.is_file()))
         self._run = ""
@@ -72,6 +74,8 @@ class Committer:
         changes = ", ".join(words.format(shown(host_list(names))) for words, names in self._changes.items())
         if (move := self._plan.endpoint) and not self._plan.rolls_back:
             changes = f"set the API endpoint to {move.new}"
+        if self._plan.upgrade:
+            changes = f"update the versions for Kubernetes {self._plan.upgrade.versions['kubernetes']}"
         subject = f"{self._cluster.name}: {changes or 'update the inventory'}"
         message = f"{subject}\n\nScaler-Run: {self._run}\n" if self._run else subject
         try:

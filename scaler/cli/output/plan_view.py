@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler import steps
-from scaler.cli.output import certs_view, endpoint_view, replacement_view, restore_view
+from scaler.cli.output import certs_view, endpoint_view, replacement_view, restore_view, upgrade_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
@@ -48,7 +50,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         resumes += f", of run {plan.rolls_back}" if plan.rolls_back else ""
         console.print(f"Plan: {plan.change} on cluster {plan.cluster}{resumes}", style="bold")
         arrow = "->" if console.options.ascii_only else "→"
-        result = ", ".join(restore_view.result(plan, cluster, arrow) or _result(plan, cluster, arrow))
+        own = restore_view.result(plan, cluster, arrow) or [*upgrade_view.result(plan, arrow)]
+        result = ", ".join(own or _result(plan, cluster, arrow))
         _print([f"Result: {result}"] if result else [], "bold")
         _print(_hosts(plan, verbose=verbose))
     if isinstance(plan, Plan) and plan.databases:
@@ -285,16 +288,17 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
 
 def _host_order(plan: AnyPlan) -> Iterator[str]:
     """Yield a line for the hosts that follow each other with the same steps, and in batches of the same size."""
-    words, size = {host.name: list[str]() for host in plan.hosts}, dict[str, int]()
-    for spec in plan.steps:
+    first = max((n for n, spec in enumerate(plan.steps, 1) if STEPS[spec.step].phase == "Upgrade"), default=0)
+    lines = [*upgrade_view.order(plan, plan.steps[:first])]
+    words, size = defaultdict[str, list[str]](list), dict[str, int]()
+    for spec in filter(partial(_words, plan), plan.steps[first:]):
         for name in spec.hosts:
             words[name].append(_words(plan, spec))
             size[name] = len(spec.hosts)
-    yield "Order:"
-    for number, ((done, at_once), hosts) in enumerate(groupby(words, lambda name: (words[name], size[name])), 1):
+    for (done, at_once), hosts in groupby(words, lambda name: (words[name], size[name])):
         names = list(hosts)
-        batches = f", {at_once} at a time" if names[1:] else ""
-        yield f"{number:3}. {_names(names)}{batches}: {', '.join(filter(None, done))}"
+        lines.append(f"{_names(names)}{f', {at_once} at a time' if names[1:] else ''}: {', '.join(done)}")
+    yield from ["Order:", *(f"{number:3}. {line}" for number, line in enumerate(lines, 1))] if lines else []
 
 
 def _words(plan: AnyPlan, spec: StepSpec) -> str:
@@ -329,6 +333,7 @@ def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> li
     part = plan.model_copy(update={"steps": tuple(specs)})
     changes = (
         *restore_view.changes(part, cluster),
+        *(upgrade_view.changes(plan.upgrade, cluster) if plan.upgrade else ()),
         *_control_plane_changes(part, cluster),
         *_balancer_changes(part, cluster),
         *_node_changes(part, cluster),
@@ -424,6 +429,9 @@ def _rollback(plan: AnyPlan) -> Iterator[str]:
     """Yield until when a failure is rolled back; a plan that adds and removes hosts has a line for each direction."""
     if isinstance(plan, Plan) and plan.restore:
         yield "Rollback: none; after a failure, run the same command again"
+        return
+    if isinstance(plan, Plan) and plan.upgrade:
+        yield upgrade_view.rollback(plan.upgrade)
         return
     for leaves, hosts in groupby(plan.hosts, lambda host: _leaves(plan, host.name)):
         names = {host.name: None for host in hosts}

@@ -56,6 +56,7 @@ class ClusterTool:
     control_plane = ""
     # What to set so that it keeps a new API endpoint, with the fields {host} and {port}.
     endpoint_advice = ""
+    upgrade_command = ""
 
     def entry(self, change: HostChange) -> tuple[str, Variables]:
         """Return the name and the variables of a host in the inventory."""

@@ -42,6 +42,7 @@ class Kubeasz(ClusterTool):
     name_variable = "k8s_nodename"
     usual_location = "the cluster's file 'hosts' below /etc/kubeasz/clusters"
     commands = "ezctl or kubeasz's playbooks"
+    upgrade_command = "ezctl upgrade CLUSTER"
     endpoint_advice = (
         "before you run ezctl, add {host} to MASTER_CERT_HOSTS in its config.yml, or new certificates lack that name. "
         "Hosts in [ex_lb] need EX_APISERVER_VIP={host} EX_APISERVER_PORT={port}; "
@@ -116,6 +117,7 @@ class Kubespray(ClusterTool):
     address_variables = ("ip", "ip6")
     usual_location = "the cluster's inventory.ini or hosts.yaml"
     commands = "cluster.yml, scale.yml, upgrade-cluster.yml or another playbook of kubespray"
+    upgrade_command = "its playbook upgrade-cluster.yml"
     control_plane = "kubespray set up the control plane with kubeadm: use its cluster.yml and remove-node.yml"
     endpoint_advice = (
         "before you run a playbook, add {host} to supplementary_addresses_in_ssl_keys in its group_vars. Unless the "
@@ -158,6 +160,7 @@ class Kubeadm(ClusterTool):
 
     name = "kubeadm"
     uses_kubeadm = True
+    upgrade_command = "kubeadm upgrade apply"
     control_plane = (
         "kubeadm set up the control plane: use kubeadm join --control-plane and kubeadm reset; a master prints the "
         "join command with: kubeadm token create --print-join-command "

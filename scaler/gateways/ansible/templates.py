@@ -11,6 +11,7 @@ from jinja2 import meta
 
 from scaler import assets
 from scaler.gateways.ansible import etcd_settings, extra_settings
+from scaler.gateways.local import safe_yaml
 from scaler.model import runtime, versions
 
 _NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
@@ -46,6 +47,13 @@ def variables_of(template: str) -> frozenset[str]:
     env = environment()
     source = env.loader.get_source(env, template)[0] if env.loader else ""
     return frozenset(meta.find_undeclared_variables(env.parse(source)))
+
+
+@cache
+def role_defaults(component: str) -> dict[str, Any]:
+    """Return the public variables of a component's role, as they are written."""
+    defaults = safe_yaml.read(assets.PLAYBOOKS / "roles" / component.replace("-", "_") / "defaults" / "main.yml")
+    return {name: value for name, value in defaults.items() if not name.startswith("_")}
 
 
 def _as_name(name: object) -> str:

@@ -1,9 +1,10 @@
-"""Set and delete the variables that describe the API endpoint; only their lines change."""
+"""Set and delete the variables that have the API endpoint and the versions; only their lines change."""
 
 from __future__ import annotations
 
 import json
 import re
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import yaml
@@ -12,10 +13,10 @@ from scaler.errors import InputError
 from scaler.gateways.inventory.sources import OWN_FILE, Sources
 from scaler.gateways.inventory.yaml_file import pairs
 from scaler.gateways.local import text
+from scaler.model.component_versions import VARIABLES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
     from scaler.gateways.inventory.entries import WrittenVariable
     from scaler.model.inventory import Cluster, Settings
@@ -51,6 +52,21 @@ def with_endpoint(cluster: Cluster, wanted: Settings) -> dict[Path, str]:
     return contents
 
 
+def with_versions(cluster: Cluster, wanted: Settings) -> dict[Path, str]:
+    """Return the new text of each file that has a version which differs in ``wanted``."""
+    names = [name for name in VARIABLES.values() if getattr(wanted, name) != getattr(cluster.settings, name)]
+    files, contents = Sources(cluster.hosts_file, cluster.directory), dict[Path, str]()
+    for at in (each for name in names for each in _definition(cluster, files, name, wanted)):
+        contents[at.path] = _edit(contents.get(at.path) or text.read(at.path), at, at.name, getattr(wanted, at.name))
+    return contents
+
+
+def files_with_versions(cluster: Cluster) -> list[Path]:
+    """Return the files that set versions."""
+    files = Sources(cluster.hosts_file, cluster.directory)
+    return [each.path for name in VARIABLES.values() for each in files.definitions(name)]
+
+
 def _definition(cluster: Cluster, files: Sources, name: str, wanted: Settings) -> list[WrittenVariable]:
     """Return the one definition of ``name``, or none if the variable is not set."""
     found, present = files.definitions(name), getattr(cluster.settings, name)
@@ -62,7 +78,7 @@ def _definition(cluster: Cluster, files: Sources, name: str, wanted: Settings) -
         raise InputError(f"{name} is in no file of {cluster.hosts_file} that scaler can edit", hint=hint)
     for each in found if name != "masters_are_loadbalancers" else ():
         value = (each.text or "").split("#")[0].strip().strip("\"'").lower()
-        if value not in {present, getattr(wanted, name), "", "null", "~"}:
+        if value not in {present, f"v{present}", getattr(wanted, name), "", "null", "~"}:
             raise InputError(f"{each.place}: {name} is not written as {present or 'an empty value'}", hint=hint)
     return found
 

@@ -120,6 +120,10 @@ class Kube:
         """Return the server's version, such as 1.30.0 or 1.29.1-gke.1589020."""
         return str(self._json("GET", "/version", "/version")["gitVersion"]).removeprefix("v")
 
+    def metrics(self) -> str:
+        """Return the server's metrics in Prometheus' text format."""
+        return self._parsed(bytes.decode, "GET", "/metrics", "/metrics", accept="text/plain")
+
     def get(
         self,
         resource: Resource | tuple[Resource, ...],

@@ -64,7 +64,7 @@ def reporting_file_errors() -> Iterator[None]:
     try:
         yield
     except OSError as e:
-        raise InputError(f"{e.filename or 'a file with the API endpoint'} cannot be changed: {e.strerror}") from e
+        raise InputError(f"{e.filename or 'a file of the inventory'} cannot be changed: {e.strerror}") from e
 
 
 def files_with_variable(cluster: Cluster) -> list[Path]:

@@ -80,6 +80,10 @@ class Store:
     def _manifest(self) -> dict[str, str]:
         return read_manifest(self._manifest_file, hint=f"add the published digests: {self._adds}")
 
+    def trust(self, digests: Mapping[str, str]) -> None:
+        """Use published ``digests`` too, by path, before they are written to the manifest."""
+        self._manifest.update(digests)
+
     def digest(self, binary: Binary) -> str:
         """Return the SHA-256 of ``binary`` from the manifest."""
         try:

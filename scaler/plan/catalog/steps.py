@@ -14,6 +14,7 @@ Tag = Literal[
     "uncordons-new-node",
     "installs-member",
     "prefetches",
+    "stages-binaries",  # The host runs as before, so an unfinished run does not block it.
     "ends-membership",  # The host has left the cluster for good, even if a later step fails.
     "adds-to-inventory",
     "removes-from-inventory",
@@ -32,6 +33,7 @@ Tag = Literal[
     "fences-lost-hosts",
     "swaps-data",
     "updates-fence",
+    "writes-versions",
     # Effects on other hosts. Each has a line under "Changes on existing hosts" in the plan.
     "sets-backends",
     "sets-peers",
@@ -327,6 +329,32 @@ STEPS = {
     "nodes_uncordoned": StepEntry(
         "steps.reboot.nodes:UNCORDON_AFTER_REBOOT", "Reboot", "uncordon", {"awaits-evicted-pods"}
     ),
+    "binaries_staged": StepEntry(
+        "steps.upgrade.files:STAGE_BINARIES", "Upgrade", "copy the new binaries", {"stages-binaries"}
+    ),
+    "member_upgraded": StepEntry(
+        "steps.upgrade.control_plane:UPGRADE_MEMBER",
+        "Upgrade",
+        "upgrade etcd",
+        {"disables-backend", "pauses-api-servers"},
+    ),
+    "etcd_version_written": StepEntry(
+        "steps.upgrade.files:WRITE_ETCD_VERSION",
+        "Upgrade",
+        "write etcd's version to the inventory",
+        {"writes-versions"},
+    ),
+    "apiserver_upgraded": StepEntry(
+        "steps.upgrade.control_plane:UPGRADE_API_SERVER", "Upgrade", "upgrade the API server", {"disables-backend"}
+    ),
+    "controllers_upgraded": StepEntry(
+        "steps.upgrade.control_plane:UPGRADE_CONTROLLERS", "Upgrade", "upgrade the controller manager and the scheduler"
+    ),
+    "versions_written": StepEntry(
+        "steps.upgrade.files:WRITE_VERSIONS", "Upgrade", "write the new versions to the inventory", {"writes-versions"}
+    ),
+    "node_upgraded": StepEntry("steps.upgrade.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node"),
+    "upgrade_finished": StepEntry("steps.upgrade.files:FINISH_UPGRADE", "Upgrade nodes", ""),
     "hosts_fenced": StepEntry("steps.reboot.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
     "etcd_compacted": StepEntry("steps.etcd.defrag:COMPACT_ETCD", "Prepare", "compact"),
     "member_defragmented": StepEntry(

@@ -8,13 +8,11 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler import assets
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Text
 from scaler.facts.running import APISERVER, ETCD
 from scaler.facts.scripts import parity
 from scaler.gateways.ansible import templates
-from scaler.gateways.local import safe_yaml
 from scaler.model import profiles
 from scaler.pki import bundles
 from scaler.preflight.parity import setups
@@ -35,13 +33,6 @@ _OF_ETCD = {"etcd-ca", "etcd-server", "etcd-peer"}
 _environment = cache(templates.environment)
 
 
-@cache
-def _defaults(component: str) -> dict[str, Any]:
-    """Return the public variables of a component's role."""
-    defaults = safe_yaml.read(assets.PLAYBOOKS / "roles" / component.replace("-", "_") / "defaults" / "main.yml")
-    return {name: value for name, value in defaults.items() if not name.startswith("_")}
-
-
 def _paths_on_host(name: str) -> list[str]:
     """Return where the roles install a file of a host's credentials, in any profile."""
     if not name.endswith((".crt", ".key", ".pub")):
@@ -60,7 +51,7 @@ def own_files(
     given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
     environment = _environment()
     for name in components:
-        for key, value in _defaults(name).items():
+        for key, value in templates.role_defaults(name).items():
             values[key] = environment.from_string(value).render(given) if isinstance(value, str) and value else value
         wanted |= {f"{_UNITS}/{name}.service": f"{name}/{name}.service.j2", **_TEMPLATES.get(name, {})}
     return {

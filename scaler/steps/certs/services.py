@@ -8,11 +8,9 @@ from scaler.errors import StepError
 from scaler.facts.scripts.certificates import SERVICES
 from scaler.facts.scripts.common import CONTROL_PLANE
 from scaler.gateways.clock import wait_while
-from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text
-from scaler.model.base import Value
 from scaler.steps.certs import files
-from scaler.steps.units import log_excerpt
+from scaler.steps.units import log_excerpt, restart
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -22,23 +20,14 @@ if TYPE_CHECKING:
     from scaler.steps.base import StepContext
 
 ETCD, APISERVER = "etcd", "kube-apiserver"
-RESTART_SECONDS = 200.0
 SETTLE_SECONDS = 60.0
-
-
-class _Restarted(Value):
-    error: str
 
 
 def restart_service(context: StepContext, host: Host, name: str, service: HostService) -> None:
     """Restart the service called ``name``; raises StepError if it ran, and does not start again."""
     context.say(f"{host.name}: restarting {name}")
-    request, failed = {"name": name, "unit": service.unit}, f"{name} was not restarted"
-    result = host_script.read(
-        context.ssh, host, "renewal.restart", request, _Restarted, failed=failed, timeout=RESTART_SECONDS
-    )
-    if result.error and service.started:
-        raise StepError(f"{host.name}: {failed}: {result.error}{log_excerpt(context, host, service.unit)}")
+    if (error := restart(context, host, name, service.unit)) and service.started:
+        raise StepError(f"{host.name}: {name} was not restarted: {error}{log_excerpt(context, host, service.unit)}")
 
 
 class Restarts:

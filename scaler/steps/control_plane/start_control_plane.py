@@ -65,7 +65,7 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
         must_be_ready(context, host)
         enable(context, disabled_in, host)
         for unit in CONTROLLERS:
-            _must_be_healthy(context, host, unit)
+            must_be_healthy(context, host, unit)
         inherited.must_equal_the_others(context, host, COMPONENTS)
 
     installer = context.installer.masters
@@ -74,7 +74,8 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
     return failures | failures_on(without(hosts, failures), verify)
 
 
-def _must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
+def must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
+    """Wait until the controller in ``unit`` answers /healthz; raises StepError with its log."""
     address, port = context.installer.masters.health_endpoint(host, unit.removesuffix(".service"))
     request = https.Request(address=address, port=port, path="/healthz")
     if why := wait_while(

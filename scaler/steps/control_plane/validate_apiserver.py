@@ -52,7 +52,7 @@ class ApiserverValidated(FixedDescription):
             inherited.must_equal_the_others(context, host, [running.APISERVER])
             _must_answer_under_every_name(context, host)
             _must_be_reachable(context, host, without(context.plan.joining, failures))
-            _must_read_and_write(context, host)
+            must_read_and_write(context, host)
             if context.own_etcd:
                 # It starts again with its own member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)
@@ -102,8 +102,8 @@ def _must_be_reachable(context: StepContext, host: Host, new: Sequence[Host]) ->
             )
 
 
-def _must_read_and_write(context: StepContext, host: Host) -> None:
-    """Create a ConfigMap through it, read it through the load balancer, and delete it."""
+def must_read_and_write(context: StepContext, host: Host) -> None:
+    """Create a ConfigMap through the API server of ``host``, read it through the load balancer, and delete it."""
     name = f"scaler-write-{context.run}-{host.name}"
     own = client_for(context, host)
     config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": NAMESPACE}}

@@ -1,4 +1,4 @@
-"""Cordon nodes for their reboot, and uncordon them afterwards; a cordon that is not this reboot's stays."""
+"""Cordon nodes for a reboot or an upgrade, and uncordon them afterwards; a cordon that is not this run's stays."""
 
 from __future__ import annotations
 
@@ -57,7 +57,8 @@ class UncordonAfterReboot(FixedDescription, NoUndo):
 
         def wait(host: Host) -> None:
             if down := converge(context.clock, lambda: evicted.missing(host.name), timeout=Exact(seconds), every=1.0):
-                raise StepError(f"pods are not Ready {seconds} s after its reboot: {down}", hint=forget_hint(host.name))
+                why = f"pods are not Ready {seconds} s after it was uncordoned: {down}"
+                raise StepError(why, hint=forget_hint(host.name))
 
         for host in hosts:
             CORDON_NODES.undo(context, host)

@@ -8,12 +8,9 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from scaler import assets
 from scaler.cli.main import app
 from tests.messages import naming
 from tests.unit.cli.test_usage import COMMANDS, help_of
-
-UPGRADE = assets.page("how-to/prepare-an-upgrade.md")
 
 
 @pytest.mark.parametrize(
@@ -22,6 +19,7 @@ UPGRADE = assets.page("how-to/prepare-an-upgrade.md")
         ("", ("running cluster", "scaler adopt")),
         ("", ("new cluster", "scaler inventory new")),
         ("snapshot", ("scaler restore --snapshot",)),
+        ("upgrade", ("CNI", "not upgraded", "install-and-upgrade.md")),
         ("scale", ("--partial", "includes --partial-shrink")),
         ("remove-master", ("--dead", "verifies", "SSH")),
         ("adopt", ("--yes", "unknown SSH host key")),
@@ -34,8 +32,7 @@ def test_help_explains(command: str, words: tuple[str, ...]) -> None:
 @pytest.mark.parametrize(
     ("line", "advice"),
     [
-        ("help upgrade", UPGRADE),
-        ("upgrade --cluster prod", UPGRADE),
+        ("upgrade --cluster prod", "--to"),
         ("--cluster prod status", "after the command: scaler COMMAND --cluster"),
         ("job -c prod list", "after the command: scaler job COMMAND -c"),
         ("verify -c prod --timeout 29s", "at least 30"),

@@ -37,6 +37,7 @@ from tests.fakes.kubelets import serving_spec
 from tests.fakes.managed import Managed
 from tests.fakes.reboots import BOOT_SECONDS, KUBELET_SECONDS
 from tests.fakes.scheduler import CPUS, FakeScheduler
+from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster
 from tests.unit.cli.test_add_master import opened
 
@@ -64,6 +65,7 @@ reboot w2                            |                    | rebooted=w2   | ok  
 reboot m2                            |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | ok
 reboot lb2                           |                    | rebooted=lb2  | ok                                 | ok            | boot     | ok          | ok              | ok            | ok
 reboot --pool web                    |                    | rebooted=w3   | --skip-unhealthy                   | ok            | ok       | ok          | --allow-pending | then boot     | ok
+upgrade --to 1.27                    |                    | upgraded=w3   | --skip-unhealthy                   | boot          | ok       | ok          | --allow-pending | --skip-unhealthy | resume
 repair                               | hung w2            | rebooted=w2   | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok
 repair                               | broken w2          | +w4 -w2       | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok
 add-master m6 --allow-even           |                    | +m6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
@@ -316,6 +318,11 @@ def has_effect(cluster: WholeCluster, effect: str) -> bool:
         "alarms": {str(len(cluster.etcd.alarms))},
         "prefetched": cluster.prefetched,
         "rebooted": set(cluster.reboots.log),
+        "upgraded": {
+            name
+            for name, node in cluster.kube.of("Node").items()
+            if node["status"]["nodeInfo"]["kubeletVersion"].startswith("v1.27")
+        },
         "renewed": cluster.services.keys() - expiring,
         "balancer": set(cluster.groups()["loadbalancers"]) & cluster.balancers.keys(),
         "lbs": {",".join(cluster.groups()["loadbalancers"])},
@@ -332,7 +339,8 @@ def has_effect(cluster: WholeCluster, effect: str) -> bool:
 
 @pytest.mark.parametrize("cell", cells(SELF_MANAGED), ids=name_of)
 def test_self_managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cell: Cell) -> None:
-    kind = WholeMovingCluster if cell.command.startswith("set-endpoint") else WholeCluster
+    kinds: dict[str, Any] = {"set-endpoint": WholeMovingCluster, "upgrade": UpgradingCluster}
+    kind = kinds.get(cell.command.split()[0], WholeCluster)
     cluster = kind(tmp_path, **{group: int(size) for size, group in re.findall(r"\b(\d) (\w+)", cell.given)})
     opened(cluster, monkeypatch, tmp_path)
     (tmp_path / "jobs.yaml").write_text(JOBS)

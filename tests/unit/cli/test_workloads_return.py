@@ -85,7 +85,7 @@ def test_a_reboot_after_which_a_pod_cannot_return_is_refused(
     assert (code, fleet.kube.evicted) == (4, [])
     assert (data["message"], data["hint"]) == (naming("default/db-0"), naming(command.format(nodes[0])))
     del spec[field]
-    assert "down during the reboot" in printed("reboot", *nodes, "--allow-pending", "--plan")
+    assert "down while it is drained" in printed("reboot", *nodes, "--allow-pending", "--plan")
     assert (change("reboot", *nodes, "--allow-pending")[0], db.fewest, db.ready, annotation_keys(fleet)) == (
         0,
         1,

@@ -1,0 +1,1 @@
+"""Plan the upgrade of a cluster that scaler built."""

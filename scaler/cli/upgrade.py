@@ -1,0 +1,120 @@
+"""``scaler upgrade``."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from scaler import assets
+from scaler.cli import names
+from scaler.cli.options import (
+    AllowPending,
+    AllowUntested,
+    Cluster,
+    Commit,
+    EmptyDir,
+    Expect,
+    Force,
+    Format,
+    PlanOnly,
+    Timeout,
+    Verbose,
+    Yes,
+    drain_of,
+)
+from scaler.cli.output.report import Output, reporting
+from scaler.cli.run_change import change_hosts
+from scaler.errors import InputError
+
+_EXAMPLES = f"""Examples:
+
+scaler upgrade --to 1.37 --cluster prod --plan
+
+scaler upgrade --to 1.37.4 --with etcd=3.7 --control-plane-only --cluster prod
+
+scaler upgrade --to 1.37.4 --pool web --max-unavailable 3 --cluster prod
+
+To upgrade scaler itself: {assets.page("how-to/install-and-upgrade.md")}"""
+
+
+def _releases() -> list[str]:
+    """Return the newest patch of each release of Kubernetes, for shell completion."""
+    from scaler.model.component_versions import table
+
+    return list(table().newest["kubernetes"])
+
+
+def upgrade(
+    cluster: Cluster,
+    to: Annotated[
+        str,
+        typer.Option(
+            metavar="VERSION",
+            help="A newer patch of Kubernetes, or the next minor; 1.37 is its newest patch.",
+            autocompletion=_releases,
+        ),
+    ],
+    others: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--with", metavar="COMPONENT=VERSION", help="Also upgrade etcd, containerd or runc, like etcd=3.7."
+        ),
+    ] = None,
+    control_plane_only: Annotated[bool, typer.Option("--control-plane-only", help="Upgrade no worker.")] = False,
+    pool: Annotated[str, typer.Option(help="Of the workers, only this pool.", autocompletion=names.pools)] = "",
+    max_unavailable: Annotated[int, typer.Option(min=1, help="Workers to upgrade at a time, after the first.")] = 1,
+    skip_unhealthy: Annotated[
+        bool, typer.Option("--skip-unhealthy", help="Leave out workers that cannot be upgraded, instead of refusing.")
+    ] = False,
+    allow_removed_apis: Annotated[
+        bool, typer.Option("--allow-removed-apis", help="Continue although clients request APIs that VERSION lacks.")
+    ] = False,
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    allow_untested: AllowUntested = False,
+    commit: Commit = False,
+    plan: PlanOnly = False,
+    expect: Expect = None,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Upgrade Kubernetes on a cluster that scaler built.
+
+    Copy the binaries to all hosts and take a snapshot. Then upgrade etcd if needed, each API server, the masters' other
+    components, one worker, and the other workers in batches. The CNI and other add-ons are not upgraded.
+
+    The first failure stops the rest, and that host gets its previous files back. The same command continues.
+
+    Exit code 0: all are upgraded. 2: some are. 4: the version, a host or a pod fails a check. 5: an API server or etcd
+    member is down. 9: a step failed before any host was finished.
+    """
+    with reporting("upgrade", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
+        from scaler.app.session import read_any
+        from scaler.app.upgrade import checks, planning
+        from scaler.model.component_versions import parse_requested
+        from scaler.plan.upgrade_versions import parse_request
+
+        report.allow_untested = allow_untested
+        if pool and control_plane_only:
+            raise InputError("--pool and --control-plane-only exclude each other", hint="leave one of them out")
+        request = planning.UpgradeRequest(
+            parse_request(to, parse_requested(others or ())),
+            drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending),
+            max_unavailable,
+            pool or None,
+            () if control_plane_only else None,
+            skip_unhealthy,
+            allow_removed_apis,
+        )
+        checks.must_be_own(read_any(cluster))
+        doing = f"upgrade --to {to}"
+        change_hosts(report, cluster, doing, lambda session: planning.prepare(session, request, progress=report.say))
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command("upgrade", epilog=_EXAMPLES, no_args_is_help=True)(upgrade)

@@ -1,0 +1,27 @@
+"""Read what an upgrade must know of a host."""
+
+import os
+import shutil
+from typing import Dict, List
+
+from scaler.facts.scripts.common import RECORDS, Json, output, read_text
+from scaler.facts.scripts.components import read as read_components
+from scaler.facts.scripts.renewal import unedited_names
+from scaler.facts.scripts.upgrade.previous import directory_of, receipt_of
+
+
+def read(files: Dict[str, List[str]], places: List[str], profile: str, records: str = RECORDS) -> Json:
+    """Return the components, the state of their ``files``, and the free bytes in ``places``.
+
+    ``profile`` is a script that prints the profile of the host's units.
+    """
+    paths = [path for each in files.values() for path in each if os.path.isfile(path)]
+    return {
+        "setup": read_components(),
+        "machine_id": read_text("/etc/machine-id").strip(),
+        "profile": output("sh", "-c", profile).strip(),
+        "foreign": [name for name in files if not receipt_of(name, records)],
+        "unfinished": [name for name in files if os.path.exists(os.path.join(directory_of(name, records), "record"))],
+        "edited": [path for path in paths if path not in unedited_names(os.path.realpath(path), records)],
+        "free": {place: shutil.disk_usage(place).free for place in places if os.path.isdir(place)},
+    }

@@ -1,0 +1,51 @@
+"""Read the components that are installed on a host, with one read-only command."""
+
+from __future__ import annotations
+
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING
+
+from scaler.facts.components.collect import SetUp
+from scaler.gateways.ansible.payload import CACHE
+from scaler.gateways.ssh import host_script
+from scaler.model import profiles, versions
+from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+
+class InstalledComponents(Value):
+    """The components of a host; scaler did not install the ``foreign`` ones.
+
+    ``unfinished`` components still have their previous files. ``edited`` are the files that were changed by hand, and
+    ``free`` are the free bytes in each directory that gets binaries.
+    """
+
+    setup: SetUp
+    machine_id: str
+    profile: str
+    foreign: tuple[str, ...]
+    unfinished: tuple[str, ...]
+    edited: tuple[str, ...]
+    free: dict[str, int]
+
+    def has(self, component: str) -> bool:
+        """Return whether the host has a unit for ``component``; runc belongs to containerd's."""
+        return ("containerd" if component == "runc" else component) in {unit.component for unit in self.setup.units}
+
+    def versions_of(self, component: str) -> list[str]:
+        """Return the version that runs and the installed one, oldest first, as far as they can be read."""
+        found = [v for unit in self.setup.units if unit.component == component for v in (unit.running, unit.version)]
+        numbers = map(versions.parts, [self.setup.machine.runc] if component == "runc" else found)
+        return [".".join(map(str, each[:3])) for each in sorted(filter(None, numbers))]
+
+
+def read(ssh: Ssh, host: Host, files: Mapping[str, Sequence[str]], bin_dir: str) -> InstalledComponents:
+    """Return the components of ``host``; ``files`` are the paths that an upgrade of each component may replace."""
+    request = {"files": files, "places": [bin_dir, str(PurePosixPath(CACHE).parent)], "profile": profiles.OF_HOST}
+    failed = "its components could not be read"
+    return host_script.read(ssh, host, "upgrade.installed.read", request, InstalledComponents, failed=failed)

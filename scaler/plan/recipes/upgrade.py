@@ -1,0 +1,61 @@
+"""Upgrade a cluster in the order of Kubernetes' version skew policy.
+
+    copy the binaries → snapshot → each etcd member → each API server → each master's controllers → inventory
+    → the node of each master → one worker → the other workers in batches
+
+A node is cordoned, drained, upgraded, smoke tested and uncordoned.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER, NODE
+from scaler.plan.recipes import hooks, only_if, together
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from scaler.model.inventory import Cluster
+    from scaler.model.upgrade import Upgrade
+    from scaler.plan.plan import StepSpec
+
+CHANGE = "upgrade"
+
+
+class UpgradeStates(NamedTuple):
+    """Names of nodes: ``drained`` for their upgrade, ``begun`` by an earlier run."""
+
+    drained: Collection[str]
+    begun: Collection[str]
+
+
+def control_plane_steps(cluster: Cluster, upgrade: Upgrade, *, snapshot: bool) -> tuple[StepSpec, ...]:
+    """Return the steps before the first node; the inventory gets a version once the control plane has it."""
+    first, settings = [cluster.masters[0].name], cluster.settings
+    with_etcd = upgrade.applied_to(settings, "etcd")
+
+    def in_turn(components: Collection[str], step: str) -> list[StepSpec]:
+        return [spec for name in upgrade.with_any(components) for spec in together([name], step)]
+
+    return (
+        *together([name for name, each in upgrade.hosts.items() if each.components], "binaries_staged"),
+        *together(first, *only_if(snapshot, "etcd_snapshot")),
+        *in_turn(MEMBER, "member_upgraded"),
+        *together(first, *only_if(with_etcd != settings, "etcd_version_written")),
+        *in_turn(API_SERVER, "apiserver_upgraded"),
+        *in_turn(CONTROLLERS, "controllers_upgraded"),
+        *together(first, *only_if(upgrade.applied_to(settings) != with_etcd, "versions_written")),
+    )
+
+
+def node_steps(cluster: Cluster, upgrade: Upgrade, batch: Sequence[str], states: UpgradeStates) -> tuple[StepSpec, ...]:
+    """Return the steps for the nodes of one batch."""
+    upgraded = [name for name in batch if upgrade.on(name).among(NODE)]
+    drained = [name for name in upgraded if name in states.drained]
+    return (
+        *hooks.around(cluster, together(drained, "nodes_cordoned_for_reboot", "nodes_drained")),
+        *together(upgraded, "node_upgraded", "join_verified"),
+        *together(batch, "upgrade_finished"),
+        *together([name for name in batch if name in drained or name in states.begun], "nodes_uncordoned"),
+    )

@@ -1,0 +1,1 @@
+"""Steps that replace the binaries of running components."""

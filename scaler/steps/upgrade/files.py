@@ -1,0 +1,96 @@
+"""Copy the new binaries to all hosts, write the new versions to the inventory, and delete what is left over."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.gateways import inventory
+from scaler.gateways.ansible.payload import CACHE
+from scaler.gateways.inventory import variable_edits
+from scaler.gateways.kube import endpoint
+from scaler.gateways.local.store import add_digests
+from scaler.install import component_files
+from scaler.install.transfer import HostFile, from_store
+from scaler.model.upgrade import COMPONENTS
+from scaler.steps import send_ahead
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.upgrade import components
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.upgrade import Project
+    from scaler.steps.base import Failures, StepContext
+
+
+class StageBinaries(FixedDescription, NoUndo):
+    """Ensure that the manifest has the new digests, and that each host's cache has its new binaries."""
+
+    title = "Copy the new binaries"
+    description = (f"Add missing digests to the manifest. Copy the binaries to {CACHE}; nothing is restarted.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Copy the binaries to all hosts in parallel."""
+        upgrade = components.upgrade_in(context.plan)
+        settings = upgrade.applied_to(context.cluster.settings)
+        if upgrade.digests:
+            add_digests(settings.binaries_manifest, upgrade.digests)
+
+        def files(host: Host) -> Sequence[HostFile]:
+            names = upgrade.on(host.name).components
+            return from_store(context.store, component_files.binaries(settings.for_host(host), names))
+
+        # Hosts that need the same files serve each other, except members of etcd.
+        members = {host.name for host in context.cluster.etcd}
+        alike: dict[object, list[Host]] = {}
+        for host in hosts:
+            alike.setdefault(host.name if host.name in members else upgrade.on(host.name).components, []).append(host)
+        for group in alike.values():
+            send_ahead.start(context, group, files)
+        own = {host.name: components.variables(context, host) | {"scaler_state": "cached"} for host in hosts}
+        return send_ahead.install(context, components.PLAYBOOK, "workers", hosts, own)
+
+
+def write_versions(cluster: Cluster, wanted: Settings, *, write: bool) -> None:
+    """Write the versions of ``wanted`` to the inventory; without ``write``, raise InputError if that would fail."""
+    with endpoint.reporting_file_errors():
+        endpoint.write_files(variable_edits.with_versions(cluster, wanted), write=write)
+
+
+@dataclass
+class WriteVersions(FixedDescription, NoUndo):
+    """Ensure that the inventory has the new versions of ``projects``, or of all, so that new hosts get them."""
+
+    title: str
+    projects: tuple[Project, ...] = ()
+    description = ("Change only the lines with these versions.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Write the inventory, and use its new versions for the rest of the run."""
+        del hosts
+        cluster = context.cluster
+        wanted = components.upgrade_in(context.plan).applied_to(cluster.settings, *self.projects)
+        write_versions(cluster, wanted, write=True)
+        digest = inventory.digest(cluster.hosts_file)
+        context.cluster = cluster.model_copy(update={"settings": wanted, "hosts_digest": digest})
+        return {}
+
+
+class FinishUpgrade(FixedDescription, NoUndo):
+    """Ensure that the host has neither its previous files nor copies of the new binaries."""
+
+    title = "Delete the previous files"
+    commits = "it is upgraded"
+    description = (f"Delete the files that were kept for a rollback, and {CACHE}.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Delete the files on all hosts in parallel."""
+        return failures_on(hosts, partial(components.forget, context, among=COMPONENTS, cache=CACHE))
+
+
+STAGE_BINARIES, FINISH_UPGRADE = StageBinaries(), FinishUpgrade()
+WRITE_ETCD_VERSION = WriteVersions("Write etcd's version to the inventory", ("etcd",))
+WRITE_VERSIONS = WriteVersions("Write the new versions to the inventory")

@@ -1,0 +1,240 @@
+"""A whole cluster whose components have versions, and whose inventory has these versions in a file."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+import yaml
+
+from scaler.gateways.local.store import read_manifest
+from scaler.gateways.ssh import SshResult
+from scaler.install import component_files
+from scaler.model.component_versions import VARIABLES
+from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, project_of
+from scaler.model.versions import minor
+from tests.fakes.control_plane import APISERVER, ETCD
+from tests.fakes.ssh import request_of
+from tests.fakes.whole_cluster import WholeCluster
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+VERSIONS = {"kubernetes": "1.26.3", "etcd": "3.5.26", "containerd": "1.7.20", "runc": "1.1.15"}
+# The versions that the manifest has besides.
+STORED = {
+    "kubernetes": ("1.26.9", "1.27.4", "1.28.2"),
+    "etcd": ("3.5.30", "3.6.12"),
+    "containerd": ("2.1.9",),
+    "runc": ("1.3.7",),
+}
+
+
+@dataclass
+class Software:
+    """The components of one host: versions, text files, and what an upgrade has kept and cached."""
+
+    installed: dict[str, str]
+    running: dict[str, str]
+    texts: dict[str, str] = field(default_factory=dict)
+    previous: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
+    cache: set[str] = field(default_factory=set)
+    edited: set[str] = field(default_factory=set)
+    foreign: set[str] = field(default_factory=set)
+    free: int = 1 << 40
+
+
+class UpgradingCluster(WholeCluster):
+    """``log`` has each restart as HOST COMPONENT VERSION, and ``harm`` each one that was out of order.
+
+    ``crashes`` are restarts, in the same form, after which the component does not run. ``acted`` are called after each
+    change of a host.
+    """
+
+    def __init__(self, directory: Path, *, versions: dict[str, str] | None = None, **shape: int) -> None:
+        super().__init__(directory, **shape)
+        versions = VERSIONS | (versions or {})
+        self.variables = directory / "group_vars" / "all.yml"
+        self.variables.parent.mkdir()
+        self.variables.write_text("".join(f'{VARIABLES[k]}: "{v}"  # pinned\n' for k, v in versions.items()))
+        self.change_settings(runtime_source="store", binaries=str(directory))
+        self.context.cluster = self._read()
+        self.log: list[str] = []
+        self.harm: list[str] = []
+        self.crashes: set[str] = set()
+        self.acted: list[Callable[[], None]] = []
+        self.software = {name: self._installed(name, versions) for name in self._names()}
+        paths = {
+            binary.path
+            for project, own in STORED.items()
+            for version in (*own, versions[project])
+            for binary in component_files.binaries(
+                self.settings.model_copy(update={VARIABLES[project]: version}), (*CONTROL_PLANE, *NODE)
+            )
+        }
+        lines = (f"{hashlib.sha256(path.encode()).hexdigest()}  {path}\n" for path in sorted(paths))
+        self.settings.binaries_manifest.write_text("".join(lines))
+        self.fakes.ssh.programs.insert(0, self._run_script)
+        self.fakes.playbooks.programs["upgrade.yml"] = self._play
+        self.kube.kubelet_fails = lambda name: (
+            "connection refused" if name in self.software and not self.software[name].running["kubelet"] else ""
+        )
+        self._report()
+
+    def change_settings(self, **values: object) -> None:
+        self.context.cluster = self.context.cluster.model_copy(
+            update={"settings": self.settings.model_copy(update=values)}
+        )
+
+    def inventory_versions(self) -> dict[str, str]:
+        found = yaml.safe_load(self.variables.read_text())
+        return {project: found[name] for project, name in VARIABLES.items() if name in found}
+
+    def running(self, *components: str) -> dict[str, set[str]]:
+        """Return the versions with which ``components`` run, by host."""
+        found = {name: {v for c, v in own.running.items() if c in components} for name, own in self.software.items()}
+        return {name: versions for name, versions in found.items() if versions}
+
+    def set_version(self, name: str, component: str, version: str) -> None:
+        self.software[name].installed[component] = self.software[name].running[component] = version
+        self._report()
+
+    def _names(self) -> list[str]:
+        return list(dict.fromkeys(name for group in ("etcd", "masters", "workers") for name in self.groups()[group]))
+
+    def _read(self) -> Any:
+        cluster = super()._read()
+        if not hasattr(self, "variables"):
+            return cluster
+        versions = {VARIABLES[project]: version for project, version in self.inventory_versions().items()}
+        return cluster.model_copy(update={"settings": cluster.settings.model_copy(update=versions)})
+
+    def _installed(self, name: str, versions: dict[str, str]) -> Software:
+        groups = self.groups()
+        names = [*(MEMBER if name in groups["etcd"] else ()), *(CONTROL_PLANE[1:] if name in groups["masters"] else ())]
+        installed = {each: versions[project_of(each)] for each in (*names, *(() if name.startswith("e") else NODE))}
+        own = {"node_name": name, "node_ip": self.host(name).address, "kube_proxy_mode": "ipvs"}
+        texts = {path: t for c in installed for path, t in component_files.render(c, self.settings, own).items()}
+        return Software(installed, dict(installed), texts)
+
+    def _report(self) -> None:
+        """Let the Nodes and etcd's members report the versions that run."""
+        for name, own in self.software.items():
+            if own.running.get("kubelet") and (node := self.kube.of("Node").get(name)):
+                node["status"]["nodeInfo"]["kubeletVersion"] = f"v{own.running['kubelet']}"
+            if own.running.get("etcd") and (member := self.etcd.at(f"https://{self.host(name).address}:2380")):
+                member.version = own.running["etcd"]
+        self.kube.kubernetes = min(v for own in self.running("kube-apiserver").values() for v in own) or "1.26.0"
+
+    def _done(self) -> None:
+        for notify in self.acted:
+            notify()
+
+    def _play(self, host: Host, variables: dict[str, Any], _check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
+        own, paths = self.software[host.name], set(variables["scaler_files"])
+        settings = self.settings.model_copy(update={k: v for k, v in variables.items() if k in VARIABLES.values()})
+        names = [c for c in own.installed if paths >= set(component_files.binary_paths(settings, c))]
+        needed = {binary.path for binary in component_files.binaries(settings, names)}
+        if missing := needed - read_manifest(settings.binaries_manifest).keys():
+            return f"the manifest of binaries has no digest for {min(missing)}"
+        if variables.get("scaler_state") == "cached":
+            own.cache = needed
+        elif edited := (paths & own.edited) - set(variables["overwrite_files"]):
+            return f"{min(edited)} was changed by hand, and scaler has a new version"
+        else:
+            self.harm += [f"{host.name} lacked {path}" for path in needed - own.cache]
+            for name in names:
+                own.installed[name] = variables[VARIABLES[project_of(name)]]
+                own.texts |= {p: t for p, t in component_files.render(name, settings, variables).items() if p in paths}
+            own.running |= {"runc": own.installed["runc"]} if "runc" in names else {}
+        self._done()
+        return ""
+
+    def _run_script(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
+        scripts: dict[str, Any] = {
+            "components.read": self._set_up,
+            "upgrade.installed.read": self._inspect_software,
+            "upgrade.previous.keep": self._keep,
+            "upgrade.previous.restore": self._restore,
+            "upgrade.previous.forget": self._forget,
+            "renewal.restart": self._restart_component,
+        }
+        if argv[-1] not in scripts or host.name not in self.software:
+            return None
+        result = scripts[argv[-1]](host.name, **request_of(stdin))
+        if not argv[-1].endswith(".read"):
+            self._done()
+        return SshResult(0, json.dumps(result or {}), "")
+
+    def _set_up(self, host: str) -> dict[str, Any]:
+        own, units = self.software[host], []
+        for name in own.installed.keys() - {"runc"}:
+            unit, *configs = component_files.text_files(name)
+            files = {"files": [{"path": unit, "text": own.texts[unit]}], "configs": {p: own.texts[p] for p in configs}}
+            units.append({"component": name, "version": own.installed[name], "running": own.running[name], **files})
+        machine = {name: own.installed.get(name, "") for name in ("containerd", "runc")}
+        return {"units": units, "machine": {**machine, "kernel": "6.1.0", "serving": True}, "receipt": True}
+
+    def _inspect_software(self, host: str, files: dict[str, Any], places: list[str], profile: str) -> dict[str, Any]:
+        del profile
+        own = self.software[host]
+        return {
+            "setup": self._set_up(host),
+            "machine_id": f"machine-{host}",
+            "profile": "cis",
+            "foreign": sorted(own.foreign & files.keys()),
+            "unfinished": sorted(own.previous.keys() & files.keys()),
+            "edited": sorted(own.edited),
+            "free": dict.fromkeys(places, own.free),
+        }
+
+    def _keep(self, host: str, files: dict[str, list[str]], versions: dict[str, str]) -> None:
+        del versions
+        own = self.software[host]
+        for name, paths in files.items():
+            own.previous.setdefault(name, (own.installed[name], {p: own.texts[p] for p in paths if p in own.texts}))
+
+    def _restore(self, host: str, components: list[str]) -> None:
+        own = self.software[host]
+        for name in own.previous.keys() & set(components):
+            own.installed[name], texts = own.previous[name]
+            own.texts |= texts
+            own.running |= {name: own.installed[name]} if name == "runc" else {}
+
+    def _forget(self, host: str, components: list[str], cache: str) -> None:
+        own = self.software[host]
+        own.previous = {name: kept for name, kept in own.previous.items() if name not in components}
+        own.cache = set() if cache else own.cache
+
+    def _restart_component(self, host: str, name: str, unit: str) -> dict[str, str]:
+        own, machine = self.software[host], self.machines[host]
+        version, others = own.installed[name], self.running(name)
+        self.log.append(entry := f"{host} {name} {version}")
+        servers = {minor(v) for each in self.running("kube-apiserver").values() for v in each if v}
+        pods = [pod for pod in self.kube.of("Pod").values() if pod["spec"].get("nodeName") == host]
+        leader = self.etcd.inspect().leader
+        harms = {
+            "is newer than an API server": project_of(name) == "kubernetes"
+            and unit != APISERVER
+            and minor(version) > min(servers),
+            "had pods": name in NODE and bool(pods) and minor(version) != minor(own.running[name] or version),
+            "led etcd": unit == ETCD and len(others) > 1 and leader is not None and leader.name == host,
+        }
+        self.harm += [f"{entry} {harm}" for harm, done in harms.items() if done]
+        raised = unit == ETCD and all(minor(v) > minor(version) for each in others.values() for v in each)
+        starts = entry not in self.crashes and not raised
+        own.running[name] = version if starts else ""
+        if unit in {ETCD, APISERVER}:
+            self._stop(machine, unit)
+            machine.units |= {unit} if starts else set()
+            if starts and unit == ETCD:
+                self.etcd.start(host, machine.host.address)
+            self._endpoints()
+        self.sick = self.sick - {(host, unit)} if starts else self.sick | {(host, unit)}
+        self._report()
+        return {"error": "" if starts or unit not in {ETCD, APISERVER} else f"Job for {unit} failed"}
