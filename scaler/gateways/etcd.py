@@ -306,13 +306,14 @@ class Etcdctl:
         digest at the end of the file is verified. The snapshot has at least the revision that its member had
         ``reached`` before.
         """
-        tool = "etcdutl" if parse(self._version) >= (3, 6, 0) else "etcdctl"
-        command = [*self._program(host, tool), "snapshot", "status", path, "-w", "json"]
-        result = self._ssh.run(host, command, timeout=600)
-        if result.status == 0:
-            return self._parse(SnapshotStatus, result.out)
-        if result.status != _NO_PROGRAM:
-            raise EtcdError(f"{host.name}: the snapshot is damaged: {_reason(result.err)}")
+        # During an upgrade, a member may have a newer version than the inventory.
+        for tool in ("etcdutl", *(["etcdctl"] if parse(self._version) < (3, 6, 0) else [])):
+            command = [*self._program(host, tool), "snapshot", "status", path, "-w", "json"]
+            result = self._ssh.run(host, command, timeout=600)
+            if result.status == 0:
+                return self._parse(SnapshotStatus, result.out)
+            if result.status != _NO_PROGRAM:
+                raise EtcdError(f"{host.name}: the snapshot is damaged: {_reason(result.err)}")
         digests = self._ssh.run(host, ["sh", "-c", _DIGESTS, "sh", path], timeout=600).out.split()
         if len(digests) != 2 or digests[0] != digests[1]:  # noqa: PLR2004 - of the data, and at its end
             raise EtcdError(f"{host.name}: the snapshot is damaged: its digest does not match its data")

@@ -11,7 +11,7 @@ from scaler.app.inventory import digests
 from scaler.drivers import installer
 from scaler.errors import GuardError, IntegrityError, NotOfferedError, PreflightError
 from scaler.gateways.local.store import Binary, read_manifest
-from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh import on_each
 from scaler.install.binaries import needed_binaries
 from scaler.model import versions
 from scaler.model.clouds import CloudCluster
@@ -97,34 +97,31 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
         yield f"{masters[0]} is the only master, so the API is down while its API server restarts; pods keep running"
     elif direct := [n for n in masters if api_host in hosts[n].aliases and n not in balancers]:
         yield f"api_endpoint is on {direct[0]}, so its clients have no API while that API server restarts"
-    if removed := sorted(_removed_apis(context, upgrade.versions["kubernetes"])) if masters else []:
+    if masters:
         # With a new API server, the APIs are lost already.
-        if not allow_removed_apis and len(masters) == len(cluster.masters):
-            raise PreflightError(
-                "\n".join(removed),
-                hint="move the clients to newer APIs; the audit log marks their writes with k8s.io/removed-release. "
-                "API servers report a request until they restart, so then add --allow-removed-apis; "
-                "nothing was changed",
-            )
-        yield from removed
+        allowed = allow_removed_apis or len(masters) < len(cluster.masters)
+        yield from _check_removed_apis(context, upgrade.versions["kubernetes"], allowed=allowed)
 
 
-def _removed_apis(context: StepContext, target: str) -> set[str]:
-    """Return a message for each API that was requested since an API server started, and that ``target`` lacks."""
-    masters = {master.name: master for master in context.masters}
-    found = set()
-    for name, text in run_each(masters, lambda name: client_for(context, masters[name]).metrics()).items():
+def _check_removed_apis(context: StepContext, target: str, *, allowed: bool) -> Iterator[str]:
+    """Refuse the APIs that ``target`` lacks, and that were requested since an API server started; or warn of them."""
+    found, removed = on_each(context.masters, lambda master: client_for(context, master).metrics()), set()
+    for name, text in found.items():
         if not isinstance(text, str):
-            context.warn(f"{name}: {text.message}")
+            yield f"{name}: its requests for APIs that {target} removes are not known: {text.message}"
             continue
         lines = "".join(line for line in text.splitlines(keepends=True) if line.startswith(_DEPRECATED + "{"))
         for labels in (sample.labels for each in text_string_to_metric_families(lines) for sample in each.samples):
-            if versions.reached(target, labels.get("removed_release", "")):
+            if versions.reached(target, release := labels.get("removed_release", "")):
                 api = "/".join(filter(None, (labels.get("group"), labels.get("version"))))
-                found.add(
-                    f"clients request {labels.get('resource')} of {api}, which {labels['removed_release']} removes"
-                )
-    return found
+                removed.add(f"clients request {labels.get('resource')} of {api}, which {release} removes")
+    if removed and not allowed:
+        raise PreflightError(
+            "\n".join(sorted(removed)),
+            hint="move the clients to newer APIs; the audit log marks their writes with k8s.io/removed-release. "
+            "API servers report a request until they restart, so then add --allow-removed-apis; nothing was changed",
+        )
+    yield from sorted(removed)
 
 
 def fetch_binaries(
@@ -137,7 +134,7 @@ def fetch_binaries(
     settings = upgrade.applied_to(session.cluster.settings)
     known, binaries = read_manifest(settings.binaries_manifest), list(binaries)
     later = needed_binaries(session.cluster.model_copy(update={"settings": settings}))
-    new = {each for each in later if each not in set(needed_binaries(session.cluster))}
+    new = set(later) - set(needed_binaries(session.cluster))
     missing = tuple(sorted(each for each in {*binaries, *new} if each.path not in known))
     added = digests.add(settings, digests.Missing(session.scratch / "manifest", 0, missing, ()), progress=progress)
     if added.failed:

@@ -130,7 +130,7 @@ class HostCheck:
     def _lint(self, name: str, pending: list[str], texts: Mapping[str, str]) -> list[rules.LintFinding]:
         """Return the findings for a component after the upgrade, with ``texts`` in place of its files."""
         unit, versions = self._units[name], self._upgrade.versions
-        at = self._wanted(name) if name in pending else unit.version
+        at = self._wanted(name) if name in pending else unit.version or unit.running
         runtime = {each: self._wanted(each) for each in RUNTIME if each in pending}
         subject = rules.LintSubject(
             _component(unit, texts),

@@ -160,8 +160,8 @@ class _Planner:
         needed = set() if complete and not upgrade.with_any(CONTROL_PLANE) else self.serving & self.refused.keys()
         if needed or (self.refused and not self.request.skip_unhealthy):
             lines = ((n, f"{n} cannot be upgraded: {why}") for n, reasons in self.refused.items() for why in reasons)
-            advice = "the control plane is upgraded only as a whole" if needed else "or add --skip-unhealthy"
-            raise PreflightError(by_host(lines), hint=f"repair that first; {advice}; nothing was changed")
+            advice = ": the control plane is upgraded only as a whole" if needed else ", or add --skip-unhealthy"
+            raise PreflightError(by_host(lines), hint=f"repair that first{advice}; nothing was changed")
 
     def _without_refused(self, upgrade: Upgrade) -> Upgrade:
         """Return ``upgrade`` with the hosts that change, or that an earlier run has not finished."""

@@ -106,7 +106,7 @@ class UpgradeMember(FixedDescription, NoUndo):
 
     title = "Upgrade etcd"
     description = (
-        "Check that all other members are healthy. Disable a master in the load balancers, and move etcd's leader.",
+        "Check that all other members are healthy. Move etcd's leader, and disable a master in the load balancers.",
         f"Install the new binaries, restart etcd, and wait until all members are healthy. {_RESTORES}",
     )
 
@@ -114,10 +114,10 @@ class UpgradeMember(FixedDescription, NoUndo):
         """Upgrade the member on the only host."""
         (host,) = hosts
         _must_be_spared(context, partial(why_member_needed, context, host))
+        state = context.etcd.inspect()
+        if state.leader and state.voting_members[1:]:
+            MOVE_ETCD_LEADER.apply(context, hosts)
         with _out_of_service(context, host):
-            state = context.etcd.inspect()
-            if state.leader and state.voting_members[1:]:
-                MOVE_ETCD_LEADER.apply(context, hosts)
             final = partial(_why_etcd_is_final, context)
             failures = _upgrade(context, host, MEMBER, partial(_verify_member, context, host), final)
         components.forget(context, host, MEMBER)
@@ -134,9 +134,10 @@ def _verify_member(context: StepContext, host: Host) -> None:
 def _why_etcd_is_final(context: StepContext) -> str:
     """Return why no member can go back: when the last one has started, etcd raises the version of the cluster."""
     upgrade = components.upgrade_in(context.plan)
-    wanted, found = minor(upgrade.versions["etcd"]), catch_error(context.etcd.inspect)
-    others = [] if isinstance(found, ScalerError) else [minor(each.version) for each in found.status.values()]
-    may_go_back = minor(upgrade.before.get("etcd", "")) == wanted or any(each < wanted for each in others)
+    before, wanted, found = upgrade.before.get("etcd", ""), upgrade.versions["etcd"], catch_error(context.etcd.inspect)
+    running = [] if isinstance(found, ScalerError) else [minor(each.version) for each in found.status.values()]
+    # If all members had the new version when this run was planned, the previous one is not known.
+    may_go_back = (before != wanted and minor(before) == minor(wanted)) or any(each < minor(wanted) for each in running)
     return "" if may_go_back else "etcd does not start with an older minor once all members have run the new one"
 
 
