@@ -75,6 +75,7 @@ class Contract:
     def test_reports_readiness_and_version(self, kube: Kube) -> None:
         assert kube.why_not_ready() == ""
         assert kube.version().startswith("1.")
+        assert any(line.startswith("go_goroutines ") for line in kube.metrics().splitlines())
 
     def test_lists_in_pages_with_selectors(self, kube: Kube, namespace: str, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(client, "PAGE_SIZE", 2)

@@ -14,6 +14,7 @@ from scaler.facts.components.model import Text
 from scaler.install import component_files
 from scaler.lint import rules
 from scaler.model import edited_files, profiles
+from scaler.model.redaction import redact
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
 from scaler.model.versions import parts
 from scaler.plan.departure import masters_by_alias
@@ -159,6 +160,8 @@ def _as_text(finding: rules.LintFinding) -> str:
 
 
 def _changed_lines(old: str, new: str) -> str:
-    lines = [line.rstrip("\\ ") for line in edited_files.difference(old, new, "", "").splitlines()[2:]]
-    verbs = {"-": "delete ", "+": "add "}
-    return "; ".join(verbs[x[0]] + x[1:].strip() if x[0] in verbs else x for x in lines if not x.startswith("@@"))
+    """Return the lines that only one of the texts has, without secrets; the old one may have been changed by hand."""
+    before, after = ([line.strip("\\ ") for line in text.splitlines()] for text in (old, new))
+    deleted = (f"delete {edited_files.without_secrets(line, '')}" for line in before if line and line not in after)
+    added = (f"add {redact(line)}" for line in after if line and line not in before)
+    return "; ".join((*deleted, *added)) or "reorder its lines"

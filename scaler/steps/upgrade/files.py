@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
+from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler.gateways import inventory
@@ -15,7 +16,7 @@ from scaler.install import component_files
 from scaler.install.transfer import HostFile, from_store
 from scaler.model.upgrade import COMPONENTS
 from scaler.steps import send_ahead
-from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 from scaler.steps.upgrade import components
 
 if TYPE_CHECKING:
@@ -33,25 +34,29 @@ class StageBinaries(FixedDescription, NoUndo):
     description = (f"Add missing digests to the manifest. Copy the binaries to {CACHE}; nothing is restarted.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Copy the binaries to all hosts in parallel."""
+        """Copy the binaries to one etcd member at a time, then to all other hosts; stop at the first failure."""
         upgrade = components.upgrade_in(context.plan)
         settings = upgrade.applied_to(context.cluster.settings)
         if upgrade.digests:
             add_digests(settings.binaries_manifest, upgrade.digests)
 
-        def files(host: Host) -> Sequence[HostFile]:
-            names = upgrade.on(host.name).components
-            return from_store(context.store, component_files.binaries(settings.for_host(host), names))
+        def needs(host: Host) -> tuple[str, ...]:
+            return upgrade.on(host.name).components
 
-        # Hosts that need the same files serve each other, except members of etcd.
-        members = {host.name for host in context.cluster.etcd}
-        alike: dict[object, list[Host]] = {}
-        for host in hosts:
-            alike.setdefault(host.name if host.name in members else upgrade.on(host.name).components, []).append(host)
-        for group in alike.values():
-            send_ahead.start(context, group, files)
-        own = {host.name: components.variables(context, host) | {"scaler_state": "cached"} for host in hosts}
-        return send_ahead.install(context, components.PLAYBOOK, "workers", hosts, own)
+        def files(host: Host) -> Sequence[HostFile]:
+            return from_store(context.store, component_files.binaries(settings.for_host(host), needs(host)))
+
+        def stage(group: Sequence[Host]) -> Failures:
+            # Hosts that need the same files serve each other.
+            for _, alike in groupby(sorted(group, key=needs), needs):
+                send_ahead.start(context, list(alike), files)
+            own = {host.name: components.variables(context, host) | {"scaler_state": "cached"} for host in group}
+            return send_ahead.install(context, components.PLAYBOOK, "workers", group, own)
+
+        # Writes of the cluster wait if the disks of most members are busy.
+        others = without(hosts, {host.name for host in context.cluster.etcd})
+        turns = [*([host] for host in without(hosts, {host.name for host in others})), others]
+        return next(filter(None, map(stage, turns)), {})
 
 
 def write_versions(cluster: Cluster, wanted: Settings, *, write: bool) -> None:

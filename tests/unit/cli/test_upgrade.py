@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
@@ -10,6 +12,7 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from scaler.cli.output.progress import ProgressPrinter
+from scaler.gateways.local.process import run
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, NODE
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.managed import Managed
@@ -146,6 +149,12 @@ def test_nodes_are_drained_only_for_a_new_minor_or_runtime(
     assert hosts == {"nodes_drained": (MASTERS + WORKERS) * drained, "join_verified": MASTERS + WORKERS}
     assert_upgraded(cluster, **cluster.inventory_versions())
     assert cluster.inventory_versions() != VERSIONS
+
+
+def test_no_service_restarts_if_a_host_does_not_get_its_binaries(cluster: UpgradingCluster) -> None:
+    cluster.fakes.playbooks.fails["upgrade.yml", "m2"] = "No space left on device"
+    assert failures(upgrade("--to", NEXT, code=9)) == {"m2": "No space left on device"}
+    assert (cluster.log, [name for name, own in cluster.software.items() if own.cache]) == ([], ["m1"])
 
 
 def test_one_worker_goes_first_and_the_others_in_batches(cluster: UpgradingCluster) -> None:
@@ -383,6 +392,33 @@ def test_published_digests_are_added_by_the_run_and_not_by_the_plan(
     upgrade("--to", "1.27.5")
     assert manifest.read_text().removeprefix(before).count("ab  kubernetes/v1.27.5/") == 6
     assert_upgraded(cluster, kubernetes="1.27.5")
+
+
+def test_the_versions_and_the_digests_are_committed(cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+    monkeypatch.setattr("scaler.gateways.local.releases.fetch_digest", lambda *_: "ab" * 32)
+    git = ["git", "-C", str(cluster.directory), "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    for argv in (["init"], ["add", "hosts.yml", "group_vars", "binaries.txt"], ["commit", "-m", "Begin"]):
+        run([*git, *argv])
+    upgrade("--to", "1.26.10", "--commit")
+    subject, *files = filter(None, run([*git, "show", "--name-only", "--format=%s"]).out.splitlines())
+    assert (subject, files) == (naming("1.26.10"), ["binaries.txt", "group_vars/all.yml"])
+
+
+def test_the_digest_of_a_plan_depends_on_the_versions(cluster: UpgradingCluster) -> None:
+    digest = run_json("upgrade", "--to", NEXT, "--plan")["data"]["digest"]
+    assert refusal(cluster, *WITH_ETCD, "--expect", digest, code=5)["message"] == naming(digest)
+    upgrade("--to", NEXT, "--expect", digest)
+
+
+def test_another_machine_continues_from_the_shared_journal(cluster: UpgradingCluster) -> None:
+    cluster.crashes.add("m1 etcd 3.6.12")
+    name = upgrade(*WITH_ETCD, code=9)["data"]["run"]
+    shutil.rmtree(cluster.directory / "state")
+    cluster.crashes.clear()
+    assert run_json("runs", "rollback", name, "--yes")["error"]["hint"] == naming("scaler runs resume")
+    assert run_json("runs", "resume", "--yes")["exit_code"] == 0
+    assert_upgraded(cluster, kubernetes=NEXT, etcd="3.6.12")
 
 
 @pytest.mark.parametrize(("installer", "way"), [("kubeasz", "ezctl upgrade"), ("none", "that installer")])

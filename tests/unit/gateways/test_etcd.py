@@ -188,9 +188,9 @@ class Shells:
 
     def _snapshot_status(self, tool: str, path: str) -> SshResult:
         new = tuple(map(int, self.version.split(".")[:2])) >= (3, 6)
-        if tool.endswith("etcdutl") and not self.etcdutl:
+        if tool.endswith("etcdutl") and (not self.etcdutl or self.version.startswith("3.4.")):
             return SshResult(127, "", f"env: '{tool}': No such file or directory\n")
-        if tool.endswith("etcdctl") is new or path not in self.files:
+        if (tool.endswith("etcdctl") and new) or path not in self.files:
             return SshResult(1, "", 'Error: unknown command "status" for "etcdctl snapshot"\n')
         number = int(hashlib.sha256(self.files[path]).hexdigest()[:8], 16)
         return SshResult(0, json.dumps({"hash": number, "revision": 419, "totalKey": 9, "totalSize": 581632}), "")
@@ -452,6 +452,11 @@ def test_a_snapshot_is_verified_by_the_tool_that_its_version_has(version: str, t
     shells = Shells()
     shells.version = version
     Etcdctl(shells, (host("m1", 4),), "/opt/bin", version).snapshot(tmp_path / "etcd.db")
+
+
+def test_a_snapshot_is_verified_on_a_member_that_is_newer_than_the_inventory(shells: Shells, tmp_path: Path) -> None:
+    shells.version = "3.6.0"
+    assert Etcdctl(shells, (host("m1", 4),), "/opt/bin", "3.5.30").snapshot(tmp_path / "etcd.db").total_key == 9
 
 
 def test_without_etcdutl_a_snapshot_is_verified_by_the_digest_at_its_end(shells: Shells, tmp_path: Path) -> None:

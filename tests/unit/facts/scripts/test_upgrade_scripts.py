@@ -1,0 +1,109 @@
+"""Previous files are kept and restored, with real files."""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.facts.scripts.common import digest
+from scaler.facts.scripts.upgrade import installed, previous
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+class Installation:
+    """An etcd that scaler installed on a master; etcdutl comes with the new version."""
+
+    def __init__(self, root: Path) -> None:
+        self.records, self.binary, self.added = root / "records", root / "bin" / "etcd", root / "bin" / "etcdutl"
+        self.records.mkdir()
+        self.binary.parent.mkdir()
+        self.files = {"etcd": [str(self.binary), str(self.added)]}
+        self.install(self.binary, "old")
+        (self.records / "master.json").write_text(json.dumps({"files": dict.fromkeys(self.files["etcd"])}))
+
+    def install(self, path: Path, content: str) -> None:
+        """Replace a file and its record, as the playbook does."""
+        new = path.resolve().with_suffix(".new")
+        new.write_text(content)
+        new.chmod(0o755)
+        new.replace(path.resolve())
+        record = self.records / "written"
+        files = json.loads(record.read_text())["files"] if record.exists() else {}
+        record.write_text(json.dumps({"version": 1, "files": files | {str(path): {"sha256": digest(str(path))}}}))
+
+    def upgrade(self, version: str) -> None:
+        kept = previous.keep(self.files, {"etcd": version}, str(self.records))
+        assert kept == {"receipt": str(self.records / "master.json")}
+        self.install(self.binary, version)
+        self.install(self.added, version)
+
+    def restore(self) -> None:
+        previous.restore(["etcd", "kubelet"], str(self.records))
+
+    def read(self) -> dict[str, Any]:
+        return installed.read(self.files | {"kubelet": []}, [str(self.records)], "echo cis", str(self.records))
+
+
+@pytest.fixture
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Installation:
+    monkeypatch.setattr(previous, "output", lambda *_, **__: "")
+    monkeypatch.setattr(installed, "read_components", dict)
+    return Installation(tmp_path)
+
+
+@pytest.mark.parametrize("place", ["one file system", "two file systems", "symlink"])
+def test_the_previous_files_return_also_after_a_repeated_upgrade(
+    host: Installation, monkeypatch: pytest.MonkeyPatch, place: str
+) -> None:
+    def refuse(*_: object) -> None:
+        raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
+
+    if place == "two file systems":
+        monkeypatch.setattr(os, "link", refuse)
+    elif place == "symlink":
+        host.binary.symlink_to(host.binary.rename(host.records.parent / "etcd-3"))
+    host.upgrade("3.6.1")
+    host.upgrade("3.6.1")
+    assert host.read()["unfinished"] == ["etcd"]
+    host.restore()
+    host.restore()
+    assert (host.binary.read_text(), host.binary.stat().st_mode & 0o777) == ("old", 0o755)
+    assert (list(host.binary.parent.iterdir()), host.binary.is_symlink()) == ([host.binary], place == "symlink")
+    assert host.read()["edited"] == []
+
+
+def test_files_that_an_upgrade_to_another_version_has_kept_do_not_return(host: Installation) -> None:
+    host.upgrade("3.6.1")
+    host.upgrade("3.7.1")
+    host.restore()
+    assert (host.binary.read_text(), host.added.read_text()) == ("3.6.1", "3.6.1")
+
+
+def test_nothing_is_left_or_restored_once_the_files_are_forgotten(host: Installation, tmp_path: Path) -> None:
+    (cache := tmp_path / "cache").mkdir()
+    host.upgrade("3.6.1")
+    previous.forget(["etcd"], str(cache), str(host.records))
+    host.restore()
+    assert {each.name for each in host.records.iterdir()} == {"master.json", "written"}
+    assert (host.binary.read_text(), cache.exists(), host.read()["unfinished"]) == ("3.6.1", False, [])
+
+
+def test_a_file_that_was_changed_by_hand_still_counts_as_changed_after_its_return(host: Installation) -> None:
+    host.binary.write_text("patched")
+    assert (host.read()["edited"], host.read()["foreign"]) == ([str(host.binary)], ["kubelet"])
+    host.upgrade("3.6.1")
+    host.restore()
+    assert (host.binary.read_text(), host.read()["edited"]) == ("patched", [str(host.binary)])
+
+
+def test_a_file_of_a_release_without_records_gets_one_before_it_is_linked(host: Installation) -> None:
+    (host.records / "written").unlink()
+    previous.keep(host.files, {"etcd": "3.6.1"}, str(host.records))
+    written = json.loads((host.records / "written").read_text())["files"]
+    assert written == {str(host.binary): {"sha256": digest(str(host.binary))}}
