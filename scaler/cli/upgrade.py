@@ -85,9 +85,10 @@ def upgrade(
     """Upgrade Kubernetes on a cluster that scaler built.
 
     Copy the binaries to all hosts and take a snapshot. Then upgrade etcd if needed, each API server, the masters' other
-    components, one worker, and the other workers in batches. The CNI and other add-ons are not upgraded.
+    components, one worker, and the other workers in batches. The first failure stops the rest, and that host gets its
+    previous files back. The same command continues.
 
-    The first failure stops the rest, and that host gets its previous files back. The same command continues.
+    The CNI and other add-ons are not upgraded.
 
     Exit code 0: all are upgraded. 2: some are. 4: the version, a host or a pod fails a check. 5: an API server or etcd
     member is down. 9: a step failed before any host was finished.

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-class InstalledComponents(Value):
+class HostComponents(Value):
     """The components of a host; scaler did not install the ``foreign`` ones.
 
     ``unfinished`` components still have their previous files. ``edited`` are the files that were changed by hand, and
@@ -40,12 +40,12 @@ class InstalledComponents(Value):
     def versions_of(self, component: str) -> list[str]:
         """Return the version that runs and the installed one, oldest first, as far as they can be read."""
         found = [v for unit in self.setup.units if unit.component == component for v in (unit.running, unit.version)]
-        numbers = map(versions.parts, [self.setup.machine.runc] if component == "runc" else found)
+        numbers = map(versions.parts, [self.setup.machine.runc] if component == "runc" and self.has("runc") else found)
         return [".".join(map(str, each[:3])) for each in sorted(filter(None, numbers))]
 
 
-def read(ssh: Ssh, host: Host, files: Mapping[str, Sequence[str]], bin_dir: str) -> InstalledComponents:
+def read(ssh: Ssh, host: Host, files: Mapping[str, Sequence[str]], bin_dir: str) -> HostComponents:
     """Return the components of ``host``; ``files`` are the paths that an upgrade of each component may replace."""
     request = {"files": files, "places": [bin_dir, str(PurePosixPath(CACHE).parent)], "profile": profiles.OF_HOST}
     failed = "its components could not be read"
-    return host_script.read(ssh, host, "upgrade.installed.read", request, InstalledComponents, failed=failed)
+    return host_script.read(ssh, host, "upgrade.installed.read", request, HostComponents, failed=failed)

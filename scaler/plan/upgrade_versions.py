@@ -31,7 +31,10 @@ def parse_request(to: str, others: Mapping[str, str]) -> dict[Project, str]:
             raise InputError(f"{option}{text}: not a version", hint=f"write it like {release(example)} or {example}")
     if not versions.supported(to.lstrip("V")):
         supported = " to ".join(".".join(map(str, each)) for each in (versions.FIRST, versions.LAST))
-        raise InputError(f"--to {to}: this version of scaler supports Kubernetes {supported}")
+        raise InputError(
+            f"--to {to}: this version of scaler supports Kubernetes {supported}",
+            hint="choose one of these, or upgrade scaler first",
+        )
     return {project: text.lstrip("vV") for project, text in requested.items()}
 
 
@@ -67,7 +70,8 @@ def choose(
     """
     given = {project: patches.newest(project, text) for project, text in requested.items()}
     for project in (project for project, version in given.items() if not version):
-        raise InputError(f"scaler knows no patch of {project} {requested[project]}", hint="give a whole version")
+        known = ", ".join(map(release, component_versions.table().newest[project]))
+        raise InputError(f"unknown {project} release {requested[project]}", hint=f"one of {known}, or a whole version")
     kubernetes = given["kubernetes"]
     _must_be_next("Kubernetes", found["kubernetes"], kubernetes, "scaler upgrade --to {}")
     etcd = max((*found["etcd"], settings.etcd_version), key=parts)

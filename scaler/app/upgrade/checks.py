@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.app.session import Session
-    from scaler.facts.upgrade import InstalledComponents
+    from scaler.facts.upgrade import HostComponents
     from scaler.model.inventory import Cluster
     from scaler.model.state import ClusterState
     from scaler.model.upgrade import Upgrade
@@ -48,7 +48,7 @@ def must_be_own(cluster: Cluster | CloudCluster) -> None:
         raise NotOfferedError(
             f"cluster {cluster.name} is of kind {cluster.settings.kind}: the cloud upgrades it",
             hint=f"upgrade its control plane with {_CLOUD_WAYS[cluster.settings.kind]}; "
-            "then replace the machines of each pool, see: scaler pool replace --help",
+            "then replace each pool: scaler pool replace OLD NEW",
         )
     if cluster.settings.adopted:
         tool = installer.tool_of(cluster)
@@ -60,7 +60,7 @@ def must_be_own(cluster: Cluster | CloudCluster) -> None:
         )
 
 
-def must_keep_skew(state: ClusterState, found: Mapping[str, InstalledComponents], upgrade: Upgrade) -> None:
+def must_keep_skew(state: ClusterState, found: Mapping[str, HostComponents], upgrade: Upgrade) -> None:
     """Refuse new API servers that do not support a component, also on a node that is not in the inventory."""
     present = {(node.name, "kubelet"): node.status.info.kubelet_version.lstrip("v") for node in state.nodes}
     for name, each in found.items():
@@ -72,7 +72,7 @@ def must_keep_skew(state: ClusterState, found: Mapping[str, InstalledComponents]
         raise PreflightError(by_host(lines), hint=f"upgrade these nodes first: {first}; nothing was changed")
 
 
-def found_versions(found: Mapping[str, InstalledComponents], *components: str) -> list[str]:
+def found_versions(found: Mapping[str, HostComponents], *components: str) -> list[str]:
     """Return the running and the installed versions of ``components`` on all hosts."""
     return [version for each in found.values() for name in components for version in each.versions_of(name)]
 

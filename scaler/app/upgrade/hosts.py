@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from scaler.facts.components.collect import Unit
     from scaler.facts.components.model import Component
-    from scaler.facts.upgrade import InstalledComponents
+    from scaler.facts.upgrade import HostComponents
     from scaler.model.inventory import Cluster, Host
     from scaler.model.upgrade import Upgrade
 
@@ -49,7 +49,7 @@ def components_of(cluster: Cluster, host: Host, *, node: bool) -> list[str]:
 class HostCheck:
     """Compare the ``installed`` components of ``host`` with the versions of ``upgrade``."""
 
-    def __init__(self, cluster: Cluster, host: Host, installed: InstalledComponents, upgrade: Upgrade) -> None:
+    def __init__(self, cluster: Cluster, host: Host, installed: HostComponents, upgrade: Upgrade) -> None:
         self._cluster, self._host, self._installed, self._upgrade = cluster, host, installed, upgrade
         self._units = {unit.component: unit for unit in installed.setup.units}
         self._variables = dict(self._own_values())

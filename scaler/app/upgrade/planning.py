@@ -19,9 +19,10 @@ from scaler.model import versions
 from scaler.model.summaries import by_host, host_list
 from scaler.model.upgrade import API_SERVER, COMPONENTS, CONTROL_PLANE, MEMBER, NODE, RUNTIME, Upgrade, project_of
 from scaler.plan import upgrade_versions
+from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.drain import obstacles
 from scaler.plan.plan import Drain, Plan, RecordedIdentity
-from scaler.plan.recipes import reboot, together
+from scaler.plan.recipes import reboot
 from scaler.plan.recipes import upgrade as recipe
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.plan.recipes.remove_node import pod_start_steps
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
-    from scaler.facts.upgrade import InstalledComponents
+    from scaler.facts.upgrade import HostComponents
     from scaler.model.inventory import Cluster, Host
     from scaler.model.upgrade import Project
 
@@ -84,7 +85,7 @@ class _Planner:
         # The hosts that cannot be upgraded now, with the reasons.
         self.refused = {name: [each.with_hint] for name, each in read.items() if isinstance(each, ScalerError)}
 
-    def _read(self, host: Host) -> InstalledComponents:
+    def _read(self, host: Host) -> HostComponents:
         settings = self.cluster.settings
         files = {
             name: [*component_files.binary_paths(settings, name), *component_files.text_files(name)]
@@ -125,8 +126,8 @@ class _Planner:
     def _earlier(self, name: str) -> list[history.Run]:
         return [run for run in self.chains.get(name, ()) if run.change == recipe.CHANGE]
 
-    def _has_begun(self, name: str, *steps: str) -> bool:
-        return any(step in run.begun.get(name, ()) for run in self._earlier(name) for step in steps)
+    def _has_begun(self, name: str, *tags: Tag) -> bool:
+        return any(has_tag(step, *tags) for run in self._earlier(name) for step in run.begun.get(name, ()))
 
     def _check(self, name: str, upgrade: Upgrade) -> CheckedHost:
         host, found = self.hosts[name], self.found[name]
@@ -199,18 +200,23 @@ class _Planner:
         """Return whether the node gets a new minor or runtime, or an earlier run has cordoned it."""
         oldest = next(iter(self.found[name].versions_of("kubelet")), "")
         new_minor = not versions.reached(oldest, upgrade.versions["kubernetes"])
-        return new_minor or bool(upgrade.on(name).among(RUNTIME)) or self._has_begun(name, "nodes_cordoned_for_reboot")
+        return new_minor or bool(upgrade.on(name).among(RUNTIME)) or self._has_begun(name, "cordons-for-maintenance")
 
     def _needs_snapshot(self, upgrade: Upgrade) -> bool:
         """Return whether etcd or the API servers change, and none has yet: only such a snapshot leads back."""
         members, masters = upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
         alike = all(len({*checks.found_versions(self.found, name)}) == 1 for name in (*MEMBER, *API_SERVER))
-        earlier = any(self._has_begun(name, "member_upgraded", "apiserver_upgraded") for name in self.serving)
+        earlier = any(self._has_begun(name, "disables-backend") for name in self.serving)
         return bool(members or masters) and (alike or not earlier)
+
+    def _resumed_run(self) -> str:
+        """Return the last unfinished upgrade, if this plan leaves none of its hosts out."""
+        last = max((run for name in self.found for run in self._earlier(name)), key=lambda r: r.order, default=None)
+        return last.name if last and not self.refused and self.nodes >= set(last.hosts) - self.serving else ""
 
     def _with_steps(self, upgrade: Upgrade, warnings: Sequence[str]) -> Plan:
         cluster, drain = self.cluster, self.request.drain.model_copy(update={"nodes_return": True})
-        begun = {n for n in upgrade.hosts if self._has_begun(n, "nodes_cordoned_for_reboot", "node_upgraded")}
+        begun = {n for n in upgrade.hosts if self._has_begun(n, "cordons-for-maintenance", "upgrades-node")}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
         later = workloads.in_service(self.state, begun)
@@ -230,7 +236,7 @@ class _Planner:
             hosts=tuple(host for name, host in self.hosts.items() if name in planned),
             steps=(
                 *first,
-                *together([n for n in self.found if n in planned and n not in names], "upgrade_finished"),
+                *recipe.last_steps([name for name in self.found if name in planned and name not in names]),
                 *(pod_start_steps(batches[0], pods) if batches and not begun else ()),
                 *(spec for batch in batches for spec in recipe.node_steps(cluster, upgrade, batch, states)),
             ),
@@ -245,6 +251,7 @@ class _Planner:
             },
             pods=tuple(pods),
             upgrade=upgrade,
+            resumes=self._resumed_run(),
             skipped=self.session.skipped_balancers,
         )
 

@@ -40,6 +40,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         return
     console, planned = out(), {host.name for host in plan.hosts}
     state = "absent" if plan.removes_from else plan.kind.result or "there"
+    state = "up to date" if isinstance(plan, Plan) and plan.upgrade else state
     reboots = plan.reboot if isinstance(plan, Plan) else None
     _print(["no host needs a reboot: nothing to do"] if reboots and plan.empty and not plan.present else [])
     for ending, names in groupby(plan.present, lambda name: "" if name in planned else ": nothing to do"):

@@ -38,7 +38,7 @@ def order(plan: AnyPlan, specs: Sequence[StepSpec]) -> Iterator[str]:
         batches, words = [spec.hosts for spec in group], plan.kind.words_for(step)
         names = shown(host_list(name for batch in batches for name in batch))
         hosts = names + ", 1 at a time" * (len(batches) > 1)
-        yield f"{'this machine' if has_tag(step, 'guards-etcd', 'writes-versions') else hosts}: {words}"
+        yield words if has_tag(step, "guards-etcd", "writes-versions") else f"{hosts}: {words}"
 
 
 def changes(upgrade: Upgrade, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:

@@ -250,6 +250,7 @@ def _extract(url: str, release: Release, files: Collection[str], into: Path, pro
 
 def fetch_digest(url: str, release: Release) -> str:
     """Return the published SHA-256 of ``url``. The file with it has only the digest, or one line for each name."""
+    must_be_online()
     beside = url + release.sums if release.sums.startswith(".") else f"{url.rpartition('/')[0]}/{release.sums}"
     name = url.rpartition("/")[2]
     for digest, *rest in filter(None, map(str.split, read(beside).splitlines())):

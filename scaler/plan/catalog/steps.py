@@ -18,7 +18,9 @@ Tag = Literal[
     "ends-membership",  # The host has left the cluster for good, even if a later step fails.
     "adds-to-inventory",
     "removes-from-inventory",
+    "cordons-for-maintenance",
     "drains",
+    "upgrades-node",
     "resets",
     "powers-on",
     "powers-off",
@@ -312,7 +314,9 @@ STEPS = {
     "pool_deleted": StepEntry(
         "cloud.steps.pools:DELETE_POOL", "Remove", "delete the pool with its machines", {"deletes-pool"}
     ),
-    "nodes_cordoned_for_reboot": StepEntry("steps.reboot.nodes:CORDON_FOR_REBOOT", "Reboot", "cordon"),
+    "nodes_cordoned_for_reboot": StepEntry(
+        "steps.reboot.nodes:CORDON_FOR_REBOOT", "Reboot", "cordon", {"cordons-for-maintenance"}
+    ),
     "hosts_out_of_service": StepEntry(
         "steps.reboot.service:TAKE_OUT_OF_SERVICE",
         "Reboot",
@@ -353,7 +357,9 @@ STEPS = {
     "versions_written": StepEntry(
         "steps.upgrade.files:WRITE_VERSIONS", "Upgrade", "write the new versions to the inventory", {"writes-versions"}
     ),
-    "node_upgraded": StepEntry("steps.upgrade.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node"),
+    "node_upgraded": StepEntry(
+        "steps.upgrade.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}
+    ),
     "upgrade_finished": StepEntry("steps.upgrade.files:FINISH_UPGRADE", "Upgrade nodes", ""),
     "hosts_fenced": StepEntry("steps.reboot.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
     "etcd_compacted": StepEntry("steps.etcd.defrag:COMPACT_ETCD", "Prepare", "compact"),

@@ -49,6 +49,11 @@ def control_plane_steps(cluster: Cluster, upgrade: Upgrade, *, snapshot: bool) -
     )
 
 
+def last_steps(names: Sequence[str]) -> tuple[StepSpec, ...]:
+    """Return the steps for hosts whose components are all upgraded."""
+    return together(names, "upgrade_finished")
+
+
 def node_steps(cluster: Cluster, upgrade: Upgrade, batch: Sequence[str], states: UpgradeStates) -> tuple[StepSpec, ...]:
     """Return the steps for the nodes of one batch."""
     upgraded = [name for name in batch if upgrade.on(name).among(NODE)]
@@ -56,6 +61,6 @@ def node_steps(cluster: Cluster, upgrade: Upgrade, batch: Sequence[str], states:
     return (
         *hooks.around(cluster, together(drained, "nodes_cordoned_for_reboot", "nodes_drained")),
         *together(upgraded, "node_upgraded", "join_verified"),
-        *together(batch, "upgrade_finished"),
+        *last_steps(batch),
         *together([name for name in batch if name in drained or name in states.begun], "nodes_uncordoned"),
     )

@@ -63,6 +63,8 @@ class SnapshotSaved(NoUndo):
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
         saved = save(context.etcd, context.cluster.name, target, context.clock.now())
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
+        if context.plan.upgrade:
+            context.measures["snapshot"] = str(target)
         snapshots.rotate(directory.glob("etcd-*.db"), target, context.cluster.settings.etcd_snapshots)
         return {}
 

@@ -6,6 +6,7 @@ from typing import Dict, List
 
 from scaler.facts.scripts.common import RECORDS, Json, output, read_text
 from scaler.facts.scripts.components import read as read_components
+from scaler.facts.scripts.components import version
 from scaler.facts.scripts.renewal import unedited_names
 from scaler.facts.scripts.upgrade.previous import directory_of, receipt_of
 
@@ -16,8 +17,14 @@ def read(files: Dict[str, List[str]], places: List[str], profile: str, records: 
     ``profile`` is a script that prints the profile of the host's units.
     """
     paths = [path for each in files.values() for path in each if os.path.isfile(path)]
+    setup = read_components()
+    # A host may have another etcd or runtime, for example as a package. The kubelet depends on any containerd.
+    wanted = {*files, *(["containerd"] if "kubelet" in files else [])}
+    setup["units"] = [unit for unit in setup["units"] if unit["component"] in wanted]
+    if "runc" in files:
+        setup["machine"]["runc"] = version(files["runc"][0])
     return {
-        "setup": read_components(),
+        "setup": setup,
         "machine_id": read_text("/etc/machine-id").strip(),
         "profile": output("sh", "-c", profile).strip(),
         "foreign": [name for name in files if not receipt_of(name, records)],

@@ -53,7 +53,8 @@ class Installation:
 @pytest.fixture
 def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Installation:
     monkeypatch.setattr(previous, "output", lambda *_, **__: "")
-    monkeypatch.setattr(installed, "read_components", dict)
+    units = [{"component": name} for name in ("etcd", "containerd")]
+    monkeypatch.setattr(installed, "read_components", lambda: {"units": units, "machine": {"runc": "1.1.5"}})
     return Installation(tmp_path)
 
 
@@ -107,3 +108,12 @@ def test_a_file_of_a_release_without_records_gets_one_before_it_is_linked(host: 
     previous.keep(host.files, {"etcd": "3.6.1"}, str(host.records))
     written = json.loads((host.records / "written").read_text())["files"]
     assert written == {str(host.binary): {"sha256": digest(str(host.binary))}}
+
+
+def test_only_the_components_that_scaler_upgrades_on_the_host_are_reported(host: Installation) -> None:
+    runc = host.binary.with_name("runc")
+    host.install(runc, "#!/bin/sh\necho runc version 1.4.4\n")
+    member = installed.read(host.files, [], "", str(host.records))["setup"]
+    node = installed.read({"kubelet": [], "runc": [str(runc)]}, [], "", str(host.records))["setup"]
+    assert member["units"] == [{"component": "etcd"}]
+    assert node == {"units": [{"component": "containerd"}], "machine": {"runc": "1.4.4"}}

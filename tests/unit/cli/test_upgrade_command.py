@@ -111,6 +111,7 @@ def test_etcd_api_servers_controllers_masters_and_workers_are_upgraded_in_this_o
         *(f"{name} {component} {NEXT}" for name in MASTERS + WORKERS for component in ("kubelet", "kube-proxy")),
     ]
     assert (set(staged), len(cluster.etcd.snapshots), set(data["upgraded"])) == ({True}, 1, cluster.software.keys())
+    assert data["measures"]["snapshot"] == str(cluster.etcd.snapshots[0])
     assert cluster.variables.read_text().count("# pinned") == len(VERSIONS)
     assert_upgraded(cluster, kubernetes=NEXT, etcd="3.6.12")
     again = upgrade(*WITH_ETCD)["data"]
@@ -237,9 +238,10 @@ def test_a_node_that_does_not_work_with_its_old_files_either_stays_cordoned(clus
 
 def test_workers_that_an_unfinished_upgrade_has_not_reached_are_not_blocked(cluster: UpgradingCluster) -> None:
     cluster.crashes.add(f"w1 kubelet {NEXT}")
-    upgrade("--to", NEXT, code=2)
+    name = upgrade("--to", NEXT, code=2)["data"]["run"]
     assert run_json("reboot", "w2", "--yes")["exit_code"] == 0
-    assert len(unfinished()) == 1
+    assert (upgrade("--to", NEXT, "--control-plane-only")["data"]["changed"], len(unfinished())) == (False, 1)
+    assert run_json("upgrade", "--to", NEXT, "--plan")["data"]["plan"]["resumes"] == name
 
 
 @pytest.mark.parametrize(
@@ -360,8 +362,9 @@ def test_a_worker_that_scaler_did_not_install_is_refused(cluster: UpgradingClust
         (("--to", "1.25"), 4, ("downgrade",)),
         (("--to", NEXT, "--with", "etcd=3.7"), 4, (f"scaler upgrade --to {OLD} --with etcd=3.6",)),
         (("--to", NEXT, "--with", "containerd=1.6"), 4, ("downgrade", "1.7.20")),
-        (("--to", "1.27.5"), 4, ("sha256sum", "kubernetes/v1.27.5/linux-amd64/kubelet")),
+        (("--to", "1.27.5"), 4, ("SCALER_OFFLINE", "sha256sum", "kubernetes/v1.27.5/linux-amd64/kubelet")),
         (("--to", "latest"), 3, ("latest", "1.37")),
+        (("--to", NEXT, "--with", "etcd=3.9"), 3, ("3.9", "3.7")),
         (("--to", "1.99"), 3, ("1.20 to 1.37",)),
         (("--to", NEXT, "--with", "calico=3.31"), 3, ("calico", "containerd")),
         (("--to", NEXT, "--with", "etcd"), 3, ("COMPONENT=VERSION",)),
@@ -370,9 +373,8 @@ def test_a_worker_that_scaler_did_not_install_is_refused(cluster: UpgradingClust
     ],
 )
 def test_a_wrong_request_is_refused(
-    cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch, argv: tuple[str, ...], code: int, words: tuple[str, ...]
+    cluster: UpgradingCluster, argv: tuple[str, ...], code: int, words: tuple[str, ...]
 ) -> None:
-    monkeypatch.setenv("SCALER_OFFLINE", "1")
     error = refusal(cluster, *argv, code=code)
     assert f"{error['message']} {error['hint']}" == naming(*words)
 
