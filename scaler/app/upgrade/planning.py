@@ -126,6 +126,9 @@ class _Planner:
     def _earlier(self, name: str) -> list[history.Run]:
         return [run for run in self.chains.get(name, ()) if run.change == recipe.CHANGE]
 
+    def _other_runs(self, name: str) -> list[history.Run]:
+        return [run for run in self.chains.get(name, ()) if run.change != recipe.CHANGE and run.has_changed(name)]
+
     def _has_begun(self, name: str, *tags: Tag) -> bool:
         return any(has_tag(step, *tags) for run in self._earlier(name) for step in run.begun.get(name, ()))
 
@@ -135,8 +138,7 @@ class _Planner:
         checked = HostCheck(self.cluster, host, found, upgrade).check(names)
         if not checked.change.components:
             return checked
-        busy = [run for run in self.chains.get(name, ()) if run.change != recipe.CHANGE and run.has_changed(name)]
-        errors = [f"run {run.name} ({run.change}) has not finished: scaler runs resume {run.name}" for run in busy[-1:]]
+        errors = [f"run {run.name} ({run.change}) has not finished with it" for run in self._other_runs(name)[-1:]]
         if checked.change.among(NODE):
             errors += self._why_node_is_unhealthy(name)
         return checked._replace(errors=[*errors, *checked.errors])
@@ -158,11 +160,14 @@ class _Planner:
         The inventory gets the new versions only once all API servers and members have them.
         """
         complete = upgrade.applied_to(self.cluster.settings) == self.cluster.settings
+        complete &= versions.reached(self.state.server_version, upgrade.versions["kubernetes"])
         needed = set() if complete and not upgrade.with_any(CONTROL_PLANE) else self.serving & self.refused.keys()
         if needed or (self.refused and not self.request.skip_unhealthy):
             lines = ((n, f"{n} cannot be upgraded: {why}") for n, reasons in self.refused.items() for why in reasons)
             advice = ": the control plane is upgraded only as a whole" if needed else ", or add --skip-unhealthy"
-            raise PreflightError(by_host(lines), hint=f"repair that first{advice}; nothing was changed")
+            runs = sorted({run.name for name in self.refused for run in self._other_runs(name)[-1:]})
+            resume = "".join(f"; to finish the run: scaler runs resume {run}" for run in runs)
+            raise PreflightError(by_host(lines), hint=f"repair that first{advice}{resume}; nothing was changed")
 
     def _without_refused(self, upgrade: Upgrade) -> Upgrade:
         """Return ``upgrade`` with the hosts that change, or that an earlier run has not finished."""

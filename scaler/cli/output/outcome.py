@@ -78,7 +78,7 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
     for name, paths in sorted(outcome.measures.get("old_data", {}).items()):
         paragraph(out(), f"note: {name} keeps etcd's old data in {' and '.join(paths)}", "")
     if snapshot := outcome.measures.get("snapshot"):
-        paragraph(out(), f"note: the snapshot from before the upgrade is {snapshot}", "")
+        paragraph(out(), f"note: this run's snapshot of etcd is {snapshot}", "")
     if "sets" in outcome.measures:
         _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
     if left := outcome.measures.get("left_on_hosts"):

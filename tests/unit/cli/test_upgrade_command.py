@@ -110,12 +110,12 @@ def test_etcd_api_servers_controllers_masters_and_workers_are_upgraded_in_this_o
         *(f"{name} {component} {NEXT}" for name in MASTERS for component in CONTROLLERS),
         *(f"{name} {component} {NEXT}" for name in MASTERS + WORKERS for component in ("kubelet", "kube-proxy")),
     ]
-    assert (set(staged), len(cluster.etcd.snapshots), set(data["upgraded"])) == ({True}, 1, cluster.software.keys())
+    assert (set(staged), len(cluster.etcd.snapshots), set(data["upgraded"])) == ({True}, 1, set(cluster.software))
     assert data["measures"]["snapshot"] == str(cluster.etcd.snapshots[0])
     assert cluster.variables.read_text().count("# pinned") == len(VERSIONS)
     assert_upgraded(cluster, kubernetes=NEXT, etcd="3.6.12")
     again = upgrade(*WITH_ETCD)["data"]
-    assert (again["changed"], set(again["present"])) == (False, cluster.software.keys())
+    assert (again["changed"], set(again["present"])) == (False, set(cluster.software))
 
 
 def test_the_plan_names_the_versions_the_order_the_files_and_the_point_of_no_return(cluster: UpgradingCluster) -> None:
@@ -270,7 +270,11 @@ def test_a_component_of_a_master_that_does_not_start_is_rolled_back_and_stops_th
 
 
 def test_the_last_member_keeps_a_new_minor_with_which_it_has_started(cluster: UpgradingCluster) -> None:
-    cluster.acted.append(lambda: "m3 etcd 3.6.12" in cluster.log and cluster.etcd.stop(cluster.host("m3").address))
+    def stop_after_its_start() -> None:
+        if "m3 etcd 3.6.12" in cluster.log:
+            cluster.etcd.stop(cluster.host("m3").address)
+
+    cluster.acted.append(stop_after_its_start)
     assert failures(upgrade(*WITH_ETCD, code=9)) == {"m3": naming("unhealthy", "keeps its new files")}
     assert cluster.software["m3"].installed["etcd"] == "3.6.12"
 
@@ -438,8 +442,8 @@ def test_a_managed_cluster_is_left_to_its_cloud(tmp_path: Path, monkeypatch: pyt
 @pytest.mark.parametrize(
     ("again", "stride"),
     [
-        (("upgrade", *WITH_ETCD), 17),
-        (("runs", "resume"), 19),
+        (("upgrade", *WITH_ETCD), 37),
+        (("runs", "resume"), 41),
         pytest.param(("upgrade", *WITH_ETCD), 1, marks=pytest.mark.long),
         pytest.param(("runs", "resume"), 1, marks=pytest.mark.long),
     ],
