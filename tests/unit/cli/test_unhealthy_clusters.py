@@ -321,7 +321,7 @@ def has_effect(cluster: WholeCluster, effect: str) -> bool:
         "upgraded": {
             name
             for name, node in cluster.kube.of("Node").items()
-            if node["status"]["nodeInfo"]["kubeletVersion"].startswith("v1.27")
+            if node["status"].get("nodeInfo", {}).get("kubeletVersion", "").startswith("v1.27")
         },
         "renewed": cluster.services.keys() - expiring,
         "balancer": set(cluster.groups()["loadbalancers"]) & cluster.balancers.keys(),
