@@ -51,7 +51,7 @@ class Kube:
     """A client for one API server, or for the load balancer before them; threads may share it.
 
     Reads are retried, so that a failover of the load balancer does not cause a rollback. A write is repeated only if
-    the server throttled it. A method for several objects tries all of them, and then raises the first refusal.
+    it was not sent, or throttled. A method for several objects tries all of them, and then raises the first refusal.
     """
 
     def __init__(self, connection: ApiConnection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
@@ -494,9 +494,11 @@ class Kube:
                 except (TypeError, ValueError) as e:
                     raise KubeError(f"{action}: the response is not that of an API server") from e
 
-        send = partial(self.retry_throttled, request)
-        attempts = self._attempts if method == "GET" else 1
-        return retry(self._clock, send, when=lambda e: isinstance(e, UnreachableError), attempts=attempts)
+        def repeats(e: ScalerError) -> bool:
+            unsent = isinstance(e, errors.SilentServerError) and e.unsent
+            return isinstance(e, UnreachableError) and (method == "GET" or unsent)
+
+        return retry(self._clock, partial(self.retry_throttled, request), when=repeats, attempts=self._attempts)
 
     @contextmanager
     def _open(  # noqa: PLR0913 - all but four are named

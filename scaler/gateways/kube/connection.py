@@ -143,11 +143,13 @@ class ApiConnection:
             with self._send(context, request, reuse=reuse) as response:
                 yield response
         except httpx.TimeoutException as e:
-            seconds = timeouts.connect if isinstance(e, httpx.ConnectTimeout) else timeout
-            raise NoAnswerError(f"no answer from {address} within {limit_text(Exact(seconds or 0))}") from e
+            unsent = isinstance(e, httpx.ConnectTimeout)
+            limit = limit_text(Exact((timeouts.connect if unsent else timeout) or 0))
+            raise NoAnswerError(f"no answer from {address} within {limit}", unsent=unsent) from e
         except httpx.RequestError as e:
             cause = f"the proxy answered {e}" if isinstance(e, httpx.ProxyError) else str(e).split("] ", 1)[-1]
-            raise SilentServerError(f"{address}: {cause or 'the connection was closed'}") from e
+            unsent = isinstance(e, httpx.ConnectError)
+            raise SilentServerError(f"{address}: {cause or 'the connection was closed'}", unsent=unsent) from e
 
     @contextmanager
     def _send(self, context: Exported, request: httpx.Request, *, reuse: bool) -> Iterator[httpx.Response]:

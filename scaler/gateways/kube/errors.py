@@ -107,13 +107,14 @@ class PluginError(UnauthorizedError):
 
 
 class SilentServerError(UnreachableError):
-    """The API server does not answer, for the reason ``why``."""
+    """The API server does not answer, for the reason ``why``; ``unsent`` if no connection was made for the request."""
 
     summary = "the API server does not answer"
+    unsent = False
 
-    def __init__(self, why: str) -> None:
+    def __init__(self, why: str, *, unsent: bool = False) -> None:
         super().__init__(f"{self.summary}: {why}", hint="check the load balancer and the masters")
-        self.why = why
+        self.why, self.unsent = why, unsent
 
 
 class NoAnswerError(SilentServerError):

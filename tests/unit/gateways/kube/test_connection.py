@@ -49,14 +49,16 @@ def encoded(blob: trustme.Blob) -> str:
 class Server(ThreadingHTTPServer):
     """An API server for NAME, or without ``tls`` a proxy to one.
 
-    ``statuses`` are its next answers: 0 closes the connection, and after HANG it is silent. ``ports`` has the client's
-    port for each request, and ``closed`` is released for each connection that has ended.
+    ``statuses`` are its next answers: 0 closes the connection, and after HANG it is silent. ``handshakes`` are the same
+    faults for its next connections, before TLS. ``ports`` has the client's port for each request, and ``closed`` is
+    released for each connection that has ended.
     """
 
     def __init__(self, *, tls: bool = True) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.address = f"127.0.0.1:{self.server_port}"
         self.statuses: list[int] = []
+        self.handshakes: list[int] = []
         self.requests: list[tuple[str, str | None, bool]] = []
         self.ports: list[int] = []
         self.closed = threading.Semaphore(0)
@@ -67,6 +69,15 @@ class Server(ThreadingHTTPServer):
             authority().configure_trust(context)
             self.socket = context.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def get_request(self) -> Any:
+        if not self.handshakes:
+            return super().get_request()
+        fault = self.handshakes.pop(0)
+        with socket.socket.accept(self.socket)[0] as plain:
+            while fault == HANG and plain.recv(65536):
+                pass
+        raise ConnectionAbortedError
 
     def __exit__(self, *_: object) -> None:
         self.shutdown()
@@ -225,6 +236,24 @@ def test_repeats_a_read_after_a_lost_connection_and_never_a_write(connect: Any, 
     with pytest.raises(SilentServerError):
         connect().cordon(["w1"])
     assert len(server.requests) == 4
+
+
+@pytest.mark.parametrize("fault", [0, HANG])
+def test_repeats_a_write_that_was_not_sent(
+    connect: Any, server: Server, monkeypatch: pytest.MonkeyPatch, fault: int
+) -> None:
+    monkeypatch.setattr(connection, "_CONNECT_SECONDS", 2)
+    server.handshakes = [fault]
+    connect().cordon(["w1"])
+    assert (server.handshakes, len(server.requests)) == ([], 1)
+
+
+def test_gives_up_a_write_that_cannot_be_sent(connect: Any, server: Server) -> None:
+    server.handshakes = [0] * 9
+    for kube, left in ((connect(), 5), (connect().within(20), 4)):
+        with pytest.raises(SilentServerError):
+            kube.cordon(["w1"])
+        assert (len(server.handshakes), server.requests) == (left, [])
 
 
 def test_repeats_a_throttled_write_and_never_a_probe(connect: Any, server: Server) -> None:
