@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster
 
+_UNREACHABLE = "check power, address, port and sshd"
+_NOT_IN_FILE = "the file must have the hosts' addresses, as ssh writes them"
+
 
 class SshTarget(NamedTuple):
     """A host by the name that the user gave, with its SSH address; ``host`` is None if the inventory lacks it."""
@@ -54,11 +57,12 @@ class Keys(NamedTuple):
     fingerprints: dict[str, tuple[str, ...]]
     trusted: bool
     missing: dict[str, str]
+    hint: str = _UNREACHABLE
 
     @property
     def error(self) -> ScalerError | None:
         """Return the error that the command ends with."""
-        return PartialError("\n".join(self.missing.values())) if self.missing else None
+        return PartialError("\n".join(self.missing.values()), hint=self.hint) if self.missing else None
 
 
 def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[SshTarget, ...]:
@@ -134,10 +138,10 @@ def import_keys(cluster: Cluster, hosts: Sequence[SshTarget], source: Path) -> K
         else:
             missing[host.name] = f"{source} has no key of {host.name} ({', '.join(sorted(host.names))})"
     if not found:
-        raise InputError("\n".join(missing.values()), hint="it must have the hosts' addresses, as ssh writes them")
+        raise InputError("\n".join(missing.values()), hint=_NOT_IN_FILE)
     _write(cluster.settings.known_hosts, hosts, found)
     shown = {name: tuple(map(fingerprint, keys)) for name, keys in found.items()}
-    return Keys(shown, trusted=True, missing=missing)
+    return Keys(shown, trusted=True, missing=missing, hint=_NOT_IN_FILE)
 
 
 def _read(source: Path) -> paramiko.HostKeys:
@@ -177,7 +181,10 @@ def _fetch_keys(cluster: Cluster, hosts: Sequence[SshTarget]) -> tuple[dict[str,
     errors = {name: result for name, result in results.items() if isinstance(result, ScalerError)}
     if len(errors) == len(hosts):
         first = next(iter(errors.values()))
-        raise first if len(errors) == 1 else UnreachableError("\n".join(e.message for e in errors.values()))
+        if len(errors) == 1 and (first.hint or not isinstance(first, UnreachableError)):
+            raise first
+        message = "\n".join(error.message for error in errors.values())
+        raise UnreachableError(message, hint=_UNREACHABLE)
     found = {name: result for name, result in results.items() if not isinstance(result, ScalerError)}
     return found, {name: error.message for name, error in errors.items()}
 

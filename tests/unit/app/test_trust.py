@@ -68,7 +68,16 @@ def test_without_names_all_hosts_are_shown_and_those_that_do_not_answer_are_name
     assert keys.fingerprints == {"m1": (fingerprint(M1),), "w1": (fingerprint(W1),)}
     assert set(keys.missing) == {"lb1", "n1", "n2"}
     assert isinstance(keys.error, PartialError)
+    assert keys.error.hint == naming("power", "sshd")
     assert written(cluster) == before
+
+
+@pytest.mark.parametrize("names", [["n1"], ["n1", "n2"]])
+def test_hosts_that_are_off_get_a_next_step(cluster: Cluster, names: list[str]) -> None:
+    with pytest.raises(UnreachableError) as raised:
+        trust.show(cluster, trust.targets(cluster, names, None))
+    assert raised.value.message.splitlines() == [naming(name) for name in names]
+    assert raised.value.hint == naming("power", "sshd")
 
 
 @pytest.mark.parametrize("hashed", [False, True])
