@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from benchmarks import large, masters, network, report, start, workers
 from benchmarks.bed import Bed
 from benchmarks.program import compile_sources
-from benchmarks.samples import RELEASE, ROOT, WORK, Recorder, Results
+from benchmarks.samples import ROOT, WORK, Recorder, Results
 from scaler.errors import ScalerError
 from scaler.lab import lab
 
@@ -36,7 +36,6 @@ def parse(argv: list[str]) -> argparse.Namespace:
     add("--publish", type=Path, nargs="+", metavar="FILE", help=f"measure nothing: publish samples saved in {WORK}")
     add("--workers", type=int, nargs="+", default=[1, 4], metavar="N", help="workers: how many at once (1 4)")
     add("--nodes", type=int, default=5000, help="large: Nodes of the large cluster (5000)")
-    add("--no-release", action="store_true", help=f"masters: only the current code, without {RELEASE}")
     add("--lab", help="workers, large: use this lab, which has one master; its first workers are reinstalled")
     add("--keep", action="store_true", help=f"leave the labs {_LAB} and {masters.LAB} up")
     given = options.parse_args(argv)
@@ -88,7 +87,7 @@ def run_parts(given: argparse.Namespace) -> bool:
 
     # Without bytecode each command would compile its libraries again.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-    compile_sources(ROOT)
+    compile_sources()
     rounds, stays = given.rounds, bool(given.lab or given.keep)
     run("start", lambda recorder: start.measure(recorder, rounds))
     if "workers" in given.parts:
@@ -98,7 +97,7 @@ def run_parts(given: argparse.Namespace) -> bool:
         # A new worker and its peer, and enough pod CIDRs.
         with _open_bed(given, 2, "--set", "pod_cidr_node_mask=29", stays=stays) as bed:
             run("large", lambda recorder: large.measure(recorder, rounds, bed, given.nodes, restore=stays))
-    run("masters", lambda recorder: masters.measure(recorder, rounds, release=not given.no_release, keep=given.keep))
+    run("masters", lambda recorder: masters.measure(recorder, rounds, keep=given.keep))
     run("network", lambda recorder: network.measure(recorder, rounds))
     return all(succeeded)
 

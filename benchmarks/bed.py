@@ -68,18 +68,6 @@ class Bed:
         YAML().dump(tree, file)
         return file.getvalue()
 
-    def ssh(self, host: LabMachine) -> list[str]:
-        """Return the argv of a plain ssh to ``host``, without its command."""
-        options = {
-            "UserKnownHostsFile": self.lab.known_hosts,
-            "GlobalKnownHostsFile": "/dev/null",
-            "StrictHostKeyChecking": "yes",
-            "BatchMode": "yes",
-            "ControlPath": "none",
-        }
-        given = [word for key, value in options.items() for word in ("-o", f"{key}={value}")]
-        return ["ssh", "-F", "/dev/null", "-i", str(self.lab.client_key), *given, f"root@{host.address}"]
-
     def use(self, hosts: Sequence[LabMachine]) -> None:
         """Note that ``hosts`` are about to be changed."""
         self._used |= {host.name for host in hosts}
@@ -104,6 +92,19 @@ class Bed:
     def _has_smoke_tests(self) -> bool:
         spaces = self.kube.get(resources.NAMESPACES)
         return any(space["metadata"]["name"].startswith("scaler-verify-") for space in spaces)
+
+
+def ssh(where: Lab, host: LabMachine) -> list[str]:
+    """Return the argv of a plain ssh to ``host``, without its command."""
+    options = {
+        "UserKnownHostsFile": where.known_hosts,
+        "GlobalKnownHostsFile": "/dev/null",
+        "StrictHostKeyChecking": "yes",
+        "BatchMode": "yes",
+        "ControlPath": "none",
+    }
+    given = [word for key, value in options.items() for word in ("-o", f"{key}={value}")]
+    return ["ssh", "-F", "/dev/null", "-i", str(where.client_key), *given, f"root@{host.address}"]
 
 
 def reinstall(hosts: Sequence[LabMachine]) -> None:

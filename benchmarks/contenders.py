@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ruamel.yaml import YAML
 
 from benchmarks import journals
+from benchmarks.bed import ssh
 from benchmarks.samples import Sample
 from scaler import assets
 from scaler.errors import LabError
@@ -53,7 +54,7 @@ def collect(bed: Bed, directory: Path) -> Assets:
         (proxy, ["cat", "/etc/kubernetes/kube-proxy.kubeconfig"]),
     ):
         with target.open("wb") as file:
-            subprocess.run([*bed.ssh(host), *argv], stdout=file, check=True)
+            subprocess.run([*ssh(bed.lab, host), *argv], stdout=file, check=True)
     return Assets(bundle, proxy)
 
 
@@ -65,7 +66,7 @@ def floor(bed: Bed, hosts: Sequence[LabMachine], bundle: Path) -> Sample:
     running = []
     for host in hosts:
         with bundle.open("rb") as file:
-            running.append(subprocess.Popen([*bed.ssh(host), "tar", "xzf", "-", "-C", _TARGET], stdin=file))
+            running.append(subprocess.Popen([*ssh(bed.lab, host), "tar", "xzf", "-", "-C", _TARGET], stdin=file))
     statuses = [process.wait() for process in running]
     if any(statuses):
         raise LabError("ssh and tar did not succeed")

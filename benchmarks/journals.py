@@ -1,4 +1,4 @@
-"""Times from the journal of a run. It is read as plain JSON, so that all releases are measured alike."""
+"""Times from the journal of a run."""
 
 from __future__ import annotations
 

@@ -1,21 +1,25 @@
-"""The part "masters": from one master to three and then without the first, while a client writes."""
+"""The part "masters": from one master to three and then to two, while a client writes."""
 
 from __future__ import annotations
 
 import shutil
+import tempfile
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from benchmarks import journals
 from benchmarks.bed import reinstall, wait_until_idle
-from benchmarks.program import Scaler, check_out, compile_sources
-from benchmarks.samples import CURRENT, RELEASE
+from benchmarks.program import Scaler
+from benchmarks.raw_masters import RawMasters
+from benchmarks.samples import FLOOR, SCALER
 from scaler.errors import LabError
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Callable, Iterator, Sequence
 
     from benchmarks.samples import Recorder, Sample
 
@@ -23,48 +27,55 @@ LAB = "bench-ha"
 _SHAPE = ("--masters", "3", "--loadbalancers", "2", "--vip", "--workers", "0")
 
 
-def measure(recorder: Recorder, rounds: int, *, release: bool, keep: bool) -> None:
-    """Let the current code, and with ``release`` the older one, each create a cluster and change it."""
-    programs = {CURRENT: Scaler(LAB)}
-    if release:
-        programs[RELEASE] = Scaler(LAB, check_out(RELEASE))
-        compile_sources(programs[RELEASE].source)
-    for variant in clusters(recorder, rounds, programs, keep=keep):
-        scaler = programs[variant]
-        recorder.add("add-master", variant, _during_writes(scaler, "add-master", "m2", "m3"))
-        recorder.add("remove-master", variant, _during_writes(scaler, "remove-master", "m1", "--allow-even"))
+def measure(recorder: Recorder, rounds: int, *, keep: bool) -> None:
+    """Let scaler add two masters; the floor removes them and adds them again; then scaler removes the first."""
+    for _ in clusters(recorder, rounds, [SCALER], keep=keep):
+        with tempfile.TemporaryDirectory(prefix="scaler-bench-") as directory:
+            raw = RawMasters(Lab(LAB), Path(directory))
+            _during_writes(recorder, "add-master", SCALER, partial(_change, "add-master", "m2", "m3"))
+            raw.collect()
+            _during_writes(recorder, "remove-master", FLOOR, raw.remove)
+            raw.back_to_one()
+            _during_writes(recorder, "add-master", FLOOR, raw.add)
+        Scaler(LAB).run("status", "--cluster", LAB, "--wait", "3m")
+        _during_writes(recorder, "remove-master", SCALER, partial(_change, "remove-master", "m1", "--allow-even"))
 
 
-def clusters(recorder: Recorder, rounds: int, programs: Mapping[str, Scaler], *, keep: bool = False) -> Iterator[str]:
-    """Yield each variant in turn, once its program has created a cluster with one master on fresh hosts."""
-    where = Lab(LAB)
+def clusters(recorder: Recorder, rounds: int, variants: Sequence[str], *, keep: bool = False) -> Iterator[str]:
+    """Yield each variant in turn, once scaler has created a cluster with one master on fresh hosts."""
+    where, scaler = Lab(LAB), Scaler(LAB)
     empty = where.root / "empty-inventory"
     lab.down(LAB)
     try:
-        up = Scaler(LAB).run("lab", "up", "--name", LAB, *_SHAPE)
+        up = scaler.run("lab", "up", "--name", LAB, *_SHAPE)
         recorder.results.kubernetes = up.data["versions"]["kubernetes"]
         shutil.copytree(where.inventory, empty)
-        for turn, variant in enumerate(recorder.turns(rounds, list(programs))):
+        for turn, variant in enumerate(recorder.turns(rounds, variants)):
             if turn:
                 reinstall(lab.find_hosts(LAB))
                 shutil.rmtree(where.inventory)
                 shutil.copytree(empty, where.inventory)
-            programs[variant].forget()
-            programs[variant].change("init")
+            scaler.forget()
+            scaler.change("init")
             yield variant
     finally:
         if not keep:
             lab.down(LAB)
 
 
-def _during_writes(scaler: Scaler, verb: str, *argv: str) -> Sample:
-    wait_until_idle()
-    with writing(Lab(scaler.lab), f"bench-{verb}", pace=FULL) as written:
-        sample, _, events = scaler.change(verb, *argv)
-    if not written.figures:
-        raise LabError(f"{verb} took {sample.seconds:.1f} s, but the writer ended without its figures; see above")
-    sample.figures |= {name: written.figures[name] for name in ("written", "gap")}
-    sample.figures |= {name: len(written.figures[name]) for name in ("lost", "failures", "retried")}
+def _change(*argv: str) -> Sample:
+    sample, _, events = Scaler(LAB).change(*argv)
     if (seconds := journals.two_member_seconds(events)) is not None:
         sample.figures["two_members"] = seconds
     return sample
+
+
+def _during_writes(recorder: Recorder, case: str, variant: str, change: Callable[[], Sample]) -> None:
+    wait_until_idle()
+    with writing(Lab(LAB), f"{variant}-{case}", pace=FULL) as written:
+        sample = change()
+    if not written.figures:
+        raise LabError(f"{case} took {sample.seconds:.1f} s, but the writer ended without its figures; see above")
+    sample.figures |= {name: written.figures[name] for name in ("written", "gap")}
+    sample.figures |= {name: len(written.figures[name]) for name in ("lost", "failures", "retried")}
+    recorder.add(case, variant, sample)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from benchmarks import journals, masters
 from benchmarks.bed import Bed, wait_until_idle
 from benchmarks.link import slow_link
-from benchmarks.program import Scaler, check_out, compile_sources
-from benchmarks.samples import DIRECT, PREVIOUS, SLOW, WORK
+from benchmarks.program import Scaler
+from benchmarks.samples import DIRECT, SLOW, WORK
 from scaler.gateways.ansible.payload import compress
 from scaler.gateways.local.store import Store
 from scaler.install.binaries import worker_binaries
@@ -38,21 +38,17 @@ def measure(recorder: Recorder, rounds: int) -> None:
         lab.down(ADOPTED)
         lab.down(LAB)
     scaler = Scaler(masters.LAB)
-    for variant in masters.clusters(recorder, rounds, dict.fromkeys((SLOW, DIRECT), scaler)):
+    for variant in masters.clusters(recorder, rounds, (SLOW, DIRECT)):
         recorder.add("add-master", variant, _timed(scaler, variant, "add-master", "m2", "m3", "--yes"))
 
 
 def _first_workers(recorder: Recorder, rounds: int, bed: Bed) -> None:
     """Add workers to a cluster that has none, so that their files have to come from this machine."""
-    previous = Scaler(LAB, check_out(PREVIOUS))
-    compile_sources(previous.source)
-    previous.forget()
 
     def add(count: int, variant: str) -> Sample:
         bed.standby()
         bed.use(bed.workers[:count])
-        scaler = previous if variant == PREVIOUS else bed.scaler
-        return _timed(scaler, variant, "add-node", *(host.name for host in bed.workers[:count]), "--yes")
+        return _timed(bed.scaler, variant, "add-node", *(host.name for host in bed.workers[:count]), "--yes")
 
     store = Store(bed.cluster.settings)
     files = {store.digest(each): store.path(each) for each in worker_binaries(bed.cluster.settings)}
@@ -60,8 +56,8 @@ def _first_workers(recorder: Recorder, rounds: int, bed: Bed) -> None:
     sample = add(MANY, SLOW)
     sample.figures["one_worker"] = one_worker
     recorder.add(f"{MANY} workers", SLOW, sample)
-    for count, variant in recorder.turns(rounds, [(1, PREVIOUS), (1, DIRECT), (4, PREVIOUS), (4, DIRECT), (4, SLOW)]):
-        recorder.add(f"{count} workers", variant, add(count, variant))
+    for variant in recorder.turns(rounds, (DIRECT, SLOW)):
+        recorder.add("4 workers", variant, add(4, variant))
         if variant == SLOW:
             for each in (SLOW, DIRECT) * _STATUS_RUNS:
                 recorder.add("status", each, _timed(bed.scaler, each, "status"))

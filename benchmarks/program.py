@@ -1,4 +1,4 @@
-"""Run scaler as its user does, as a process of its own: from this checkout, or a release from its history."""
+"""Run scaler as its user does, as a process of its own."""
 
 from __future__ import annotations
 
@@ -36,10 +36,9 @@ class Outcome(NamedTuple):
 
 @dataclass(frozen=True)
 class Scaler:
-    """The program in ``source``, for one lab. Its journals stay after the benchmark, until the next one."""
+    """The program of this checkout, for one lab. Its journals stay after the benchmark, until the next one."""
 
     lab: str
-    source: Path = ROOT
     # For a cluster that was adopted: its inventory, and variables of the environment.
     cluster: str = ""
     variables: Mapping[str, str] = field(default_factory=dict)
@@ -53,7 +52,7 @@ class Scaler:
     @property
     def state(self) -> Path:
         """Return its state directory."""
-        return WORK / "state" / self.lab / self.source.name
+        return WORK / "state" / self.lab
 
     def forget(self) -> None:
         """Delete its journals, of which an unfinished one would block the next change."""
@@ -62,11 +61,11 @@ class Scaler:
 
     def timed(self, *argv: str) -> tuple[Completed, Sample]:
         """Run a command, whatever it prints."""
-        env = {"PYTHONPATH": str(self.source), "SCALER_STATE_DIR": str(self.state), **self.variables}
+        env = {"PYTHONPATH": str(ROOT), "SCALER_STATE_DIR": str(self.state), **self.variables}
         command = [*self.prefix, sys.executable, "-c", _MAIN, *argv]
         load, began = os.getloadavg()[0], time.monotonic()
         # The first lab of a machine may have to build Kubernetes.
-        done = run(command, timeout=5400, check=False, env=env, cwd=self.source)
+        done = run(command, timeout=5400, check=False, env=env, cwd=ROOT)
         return done, Sample(seconds=time.monotonic() - began, load=load)
 
     def run(self, *argv: str, succeeds: bool = True) -> Outcome:
@@ -76,7 +75,7 @@ class Scaler:
         data = json.loads(done.out).get("data") if done.out else None
         if data is None or (succeeds and done.status):
             raise LabError(
-                f"scaler {' '.join(argv)} of {self.source} ended with status {done.status}: {done.out}{done.err}",
+                f"scaler {' '.join(argv)} ended with status {done.status}: {done.out}{done.err}",
                 hint=f"its journals are in {self.state}",
             )
         events = [event for path in self.state.glob(f"*/runs/{data.get('run')}.jsonl") for event in journals.read(path)]
@@ -90,17 +89,6 @@ class Scaler:
         return self.run(*argv, "--cluster", self.inventory, "--yes")
 
 
-def check_out(release: str) -> Path:
-    """Return a directory with the files of ``release``. It runs with the packages of this environment."""
-    directory = WORK / release
-    directory.mkdir(parents=True, exist_ok=True)
-    archive = directory / "release.tar"
-    run(["git", "-C", str(ROOT), "archive", "--output", str(archive), release])
-    run(["tar", "-xf", str(archive), "-C", str(directory)])
-    archive.unlink()
-    return directory
-
-
-def compile_sources(source: Path) -> None:
+def compile_sources() -> None:
     """Write the bytecode that an installed scaler has, so that no measured command compiles it."""
-    run([sys.executable, "-m", "compileall", "-q", str(source / "scaler")], timeout=300)
+    run([sys.executable, "-m", "compileall", "-q", str(ROOT / "scaler")], timeout=300)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from benchmarks import chart
 from benchmarks.chart import Bar, Bars
-from benchmarks.samples import CURRENT, DIRECT, PREVIOUS, RELEASE, SLOW
+from benchmarks.samples import DIRECT, FLOOR, SCALER, SLOW
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -128,11 +128,11 @@ def _large(results: Results) -> Report:
 
 
 def _masters(results: Results) -> Report:
-    variants = (RELEASE, CURRENT)
+    variants = (FLOOR, SCALER)
 
     def times(title: str, case: str, figure: str = "") -> list[str]:
-        old, new = (results.median(case, variant, figure) for variant in variants)
-        return [title, _seconds(old), _seconds(new), _ratio(new, old)]
+        floor, scaler = (results.median(case, variant, figure) for variant in variants)
+        return [title, _seconds(floor), _seconds(scaler), _ratio(scaler, floor)]
 
     def writes(case: str) -> list[list[str]]:
         cells: list[tuple[str, str, Callable[[list[float]], str]]] = [
@@ -147,7 +147,6 @@ def _masters(results: Results) -> Report:
             for title, figure, show in cells
         ]
 
-    labels = {RELEASE: "baseline", CURRENT: "scaler"}
     charted = {
         "From one master to three": ("add-master", ""),
         "Time with two voting members of etcd": ("add-master", "two_members"),
@@ -155,7 +154,7 @@ def _masters(results: Results) -> Report:
     }
     return Report(
         [
-            ["", "baseline", CURRENT, "ratio"],
+            ["", *variants, "ratio"],
             times("**`add-master m2 m3`**", "add-master"),
             times("time with two voting members", "add-master", "two_members"),
             *writes("add-master"),
@@ -163,7 +162,7 @@ def _masters(results: Results) -> Report:
             *writes("remove-master"),
         ],
         _groups(
-            (title, [(labels[v], results.median(case, v, figure), v == CURRENT) for v in variants])
+            (title, [(v, results.median(case, v, figure), v == SCALER) for v in variants])
             for title, (case, figure) in charted.items()
         ),
     )
@@ -185,8 +184,6 @@ def _network(results: Results) -> Report:
             times("`add-master m2 m3`: slow link ÷ no limit", "add-master", SLOW, "add-master", DIRECT),
             times("a second worker, no limit: adopted ÷ own cluster", "adopted", DIRECT, "own", DIRECT),
             times("a second worker, slow link: adopted ÷ own cluster", "adopted", SLOW, "own", SLOW),
-            times("1 worker, no limit: current ÷ previous release", "1 workers", DIRECT, "1 workers", PREVIOUS),
-            times("4 workers, no limit: current ÷ previous release", "4 workers", DIRECT, "4 workers", PREVIOUS),
         ],
         more_tables=[_steps(results, "4 workers")],
     )

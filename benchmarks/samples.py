@@ -23,9 +23,9 @@ T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[1]
 WORK = ROOT / "cache" / "benchmarks"
 # The variants of the part "masters".
-CURRENT, RELEASE = "current", "6564a39"
+SCALER, FLOOR = "scaler", "floor"
 # The variants of the part "network".
-SLOW, DIRECT, PREVIOUS = "slow", "direct", "4fe46c8"
+SLOW, DIRECT = "slow", "direct"
 
 
 class Sample(BaseModel):

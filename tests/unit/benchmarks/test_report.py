@@ -10,7 +10,7 @@ import pytest
 
 from benchmarks import __main__ as benchmark
 from benchmarks import chart, large, report
-from benchmarks.samples import CURRENT, DIRECT, RELEASE, SLOW, Recorder, Results, Sample
+from benchmarks.samples import DIRECT, FLOOR, SCALER, SLOW, Recorder, Results, Sample
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -42,10 +42,10 @@ MASTERS = results(
     "masters",
     {
         "add-master": {
-            RELEASE: runs(300, two_members=120, gap=0, **WRITES),
-            CURRENT: [*runs(100, 120, two_members=30, gap=0.2, **WRITES), *runs(140, gap=0.9, **WRITES | {"lost": 1})],
+            FLOOR: runs(30, two_members=6, gap=0, **WRITES),
+            SCALER: [*runs(100, 120, two_members=30, gap=0.2, **WRITES), *runs(140, gap=0.9, **WRITES | {"lost": 1})],
         },
-        "remove-master": {CURRENT: runs(90, gap=0, **WRITES)},
+        "remove-master": {SCALER: runs(90, gap=0, **WRITES)},
     },
 )
 
@@ -77,7 +77,7 @@ def test_the_figures_come_with_their_conditions() -> None:
 def test_no_median_hides_a_lost_write_or_a_long_gap() -> None:
     assert ["lost", "0", "1", ""] in rows(MASTERS)
     assert ["longest gap", "at most 0.1 s", "0.90 s", ""] in rows(MASTERS)
-    assert ["time with two voting members", "120.0 s", "30.0 s", "0.25"] in rows(MASTERS)
+    assert ["time with two voting members", "6.0 s", "30.0 s", "5.00"] in rows(MASTERS)
 
 
 def test_the_slow_link_is_compared_with_no_limit_also_for_each_step() -> None:
@@ -122,7 +122,7 @@ def test_a_part_replaces_only_its_own_figures(page: Path) -> None:
     assert text.count("(benchmarks.svg)") == 1
     shown = chart.read(page.with_suffix(".svg").read_text())
     seconds = [[bar.seconds for bar in group.bars] for groups in shown.values() for group in groups]
-    assert seconds == [[7], [300, 120], [120, 30], [90]]
+    assert seconds == [[7], [30, 120], [6, 30], [90]]
 
 
 def test_bars_are_as_long_as_their_seconds() -> None:
