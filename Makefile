@@ -5,10 +5,13 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 NEWEST := cache/newest
+DOCS := cache/docs
 LAB := demo
 MINUTES ?= 10
 # Releases of Python, each with one of ansible-core, beside those of .venv.
 CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22
+# A unit test that hangs fails after five minutes, with the stacks of its threads.
+UNITS := tests -n 2 -m "not ansible and not lab and not cloud and not long" -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
 # The tests start thousands of Python processes: without bytecode each of them compiles scaler and its libraries again.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -18,19 +21,11 @@ PACKAGES := git mmdebstrap systemd-container iproute2 iptables ipset nftables e2
 # What the build of Kubernetes 1.20 takes besides.
 OLD := dpkg-dev golang-github-modern-go-reflect2-dev
 
-# Each file with long tests is a part of `make long`: verify is test_verify.py.
-LONG := $(shell grep -rl --include='test_*.py' 'mark\.long' tests | sort)
-PARTS := $(patsubst test_%.py,%,$(notdir $(LONG)))
-ifneq ($(and $(filter long,$(MAKECMDGOALS)),$(filter-out $(PARTS),$(PART))),)
-$(error make long has no part $(filter-out $(PARTS),$(PART)); its parts: $(PARTS))
-endif
-
-.PHONY: demo test check types roles bench long versions soak newest controllers lock format reference clean packages
+.PHONY: demo test check types roles bench long parts versions soak newest controllers lock format reference docs clean packages
 .DELETE_ON_ERROR:
 
 help:
 	@sed -n 's/^## //p' Makefile
-	@echo 'parts of make long: $(PARTS)'
 
 ## make demo    a lab cluster on this machine, two workers added at once, pods on them (takes root)
 demo: $(BIN)/.installed packages
@@ -49,7 +44,7 @@ check: $(BIN)/.installed
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/yamllint .
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync types roles
-	$(BIN)/python -m pytest tests -n 2 -m "not ansible and not lab and not cloud and not long"
+	$(BIN)/python -m pytest $(UNITS)
 
 # The two slowest linters, beside each other.
 types: $(BIN)/.installed
@@ -58,13 +53,18 @@ types: $(BIN)/.installed
 roles: $(BIN)/.installed
 	ANSIBLE_ROLES_PATH=playbooks/roles $(BIN)/ansible-lint --offline --profile production playbooks
 
-## make long    every other scenario on real hosts; PART=verify runs one part of them (takes root)
+## make long    every other scenario that has not passed on this commit; PART="verify jobs" SINCE=COMMIT AGAIN=1 JOBS=1 (takes root)
 long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
 long: $(BIN)/.installed packages
-	$(BIN)/python -m pytest $(if $(PART),$(filter $(PART:%=\%/test_%.py),$(LONG)),$(LONG)) -m long --durations=15
+	$(BIN)/python -m scripts.long $(PART) $(SINCE:%=--since=%) $(JOBS:%=--jobs=%) $(if $(AGAIN),--again)
+
+## make parts   the parts of make long, with their results on this commit, or SINCE=COMMIT
+parts: $(BIN)/.installed
+	@$(BIN)/python -m scripts.long $(PART) $(SINCE:%=--since=%) --jobs=0 || [ $$? = 1 ]
 
 ## make versions  the main flows on Kubernetes 1.20, 1.30, 1.34 and the newest, or on RELEASES="1.33 1.35.2" (takes root)
 versions: PACKAGES += $(OLD)
+versions: export RELEASES ?= 1.20 1.30 1.34 newest
 versions: $(BIN)/.installed packages
 	$(BIN)/python -m pytest tests/lab/test_versions.py -m long --durations=0
 
@@ -86,6 +86,12 @@ format: $(BIN)/.installed
 reference: $(BIN)/.installed
 	$(BIN)/python -m scripts.reference
 
+## make docs    build the manual in docs/_build; a broken link fails
+docs: $(BIN)/.installed
+	$(BIN)/uv venv --quiet --allow-existing --python $(PYTHON) $(DOCS)
+	$(BIN)/uv pip install --quiet --python $(DOCS) --editable '.[docs]'
+	$(DOCS)/bin/sphinx-build --quiet --fail-on-warning --fresh-env docs docs/_build
+
 ## make newest  tests without lab hosts, on the newest releases that pyproject.toml allows
 # The second set of tests runs on releases that some SDKs of clouds hold back: users without those SDKs get them.
 newest: $(BIN)/.installed
@@ -93,7 +99,7 @@ newest: $(BIN)/.installed
 	$(BIN)/uv pip install --quiet --python $(NEWEST) --editable '.[dev]'
 	$(NEWEST)/bin/python -m pytest tests/contract/test_*_driver.py tests/contract/test_tke.py -n 2 --dist loadscope
 	$(BIN)/uv pip install --quiet --python $(NEWEST) --upgrade --editable .
-	$(NEWEST)/bin/python -m pytest tests -n 2 -m "not ansible and not lab and not cloud and not long"
+	$(NEWEST)/bin/python -m pytest $(UNITS)
 
 ## make controllers  tests without lab hosts, with each pair of Python and ansible-core in CONTROLLERS
 controllers: $(BIN)/.installed
@@ -112,7 +118,7 @@ lock: $(BIN)/.installed
 ## make clean   take the demo's lab down and remove the virtual environment
 clean:
 	-$(BIN)/scaler lab down --name $(LAB)
-	rm -rf $(VENV) $(NEWEST)
+	rm -rf $(VENV) $(NEWEST) $(DOCS)
 
 packages:
 	@missing=""; for package in $(PACKAGES); do \

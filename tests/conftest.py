@@ -43,8 +43,8 @@ gc.set_threshold(50_000)
 _PROVIDER = re.compile(rf"(?:/test_|\[)({'|'.join(kinds())})(?=[]_.-])")
 # These run scaler_bundle on this machine, where each operation deletes the results of the others.
 _ON_THIS_MACHINE = ("tests/golden/test_bundle_played.py", "tests/golden/test_edited_files.py")
-# They start first, or one process would be idle at the end.
-_LONGEST = ("tests/lab/test_adopt.py", "tests/lab/test_set_endpoint.py")
+# It starts first, or one process would be idle at the end.
+_LONGEST = "tests/lab/test_adopt.py"
 
 
 class OneProviderEach(LoadScopeScheduling):  # type: ignore[misc]
@@ -57,8 +57,8 @@ class OneProviderEach(LoadScopeScheduling):  # type: ignore[misc]
         return found[1] if found else nodeid.partition("::")[0]
 
     def _assign_work_unit(self, node: Any) -> None:
-        for name in filter(self.workqueue.__contains__, _LONGEST):
-            self.workqueue.move_to_end(name, last=False)
+        if _LONGEST in self.workqueue:
+            self.workqueue.move_to_end(_LONGEST, last=False)
         super()._assign_work_unit(node)
 
 

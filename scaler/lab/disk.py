@@ -89,6 +89,10 @@ class Disk:
     def detach(self) -> None:
         """Unmount the disk, and wait until its loop device is released."""
         unmount_below(self.directory)
+        # Private mount namespaces keep their copies of a mount until its mount point is deleted.
+        for point in (self.root, self.mount):
+            with contextlib.suppress(OSError):
+                point.rmdir()
         wait_until(lambda: not loops_on(self.directory), f"the loop device of {self.image} is freed", timeout=60)
 
     def fill(self, leave: int) -> None:

@@ -272,8 +272,16 @@ def running_cluster(name: str, state: Path, *, keep: bool = False, up: tuple[str
 
 
 # What measures how long a write waits (marker ``alone``) comes first, while nothing else stands on the machine.
-# Each begins with the masters that the one before it leaves, since one more takes minutes.
-ALONE = ("test_etcd_grows", "test_masters_grow", "test_api_clients", "test_leader_leaves", "test_master_faults")
+ALONE = (
+    # It removes its own cluster before the shared ones are created.
+    "test_set_endpoint",
+    # Each begins with the masters that the one before it leaves, since one more takes minutes.
+    "test_etcd_grows",
+    "test_masters_grow",
+    "test_api_clients",
+    "test_leader_leaves",
+    "test_master_faults",
+)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

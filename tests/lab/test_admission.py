@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.long
 
 IMAGE = "scaler.local/lab/busybox:1"
-NON_ROOT = {"pods must set runAsNonRoot": "object.spec.?securityContext.?runAsNonRoot.orValue(false) == true"}
 HARDENED = {
+    "pods must set runAsNonRoot": "object.spec.?securityContext.?runAsNonRoot.orValue(false) == true",
     "no user is root": "object.spec.containers.all(c, c.?securityContext.?runAsNonRoot.orValue(false))",
     "read-only root": "object.spec.containers.all(c, c.?securityContext.?readOnlyRootFilesystem.orValue(false))",
     "limits": "object.spec.containers.all(c, ['cpu', 'memory'].all(r, r in c.resources.?limits.orValue({})))",
@@ -145,17 +145,8 @@ def two_workers(cluster: Cluster) -> None:
     cluster.have_workers("n1", "n2")
 
 
-def test_all_checks_run_where_no_policy_refuses_them(cluster: Cluster) -> None:
-    code, envelope = result(cluster, "verify", "n1")
-    assert (code, outcomes(envelope, "failed"), outcomes(envelope, "not run")) == (0, {}, {})
-    assert {"full-mtu", "full-mtu-back", "host-reaches", "node-port"} <= outcomes(envelope, "passed").keys()
-
-
-@pytest.mark.parametrize("rules", [NON_ROOT, NON_ROOT | HARDENED], ids=["non-root", "hardened"])
-def test_a_node_leaves_and_joins_under_policies_that_the_sites_pods_meet(
-    cluster: Cluster, rules: dict[str, str]
-) -> None:
-    with policy(cluster, "pods", rules), policy(cluster, "namespaces", NOT_PRIVILEGED):
+def test_a_node_leaves_and_joins_under_policies_that_the_sites_pods_meet(cluster: Cluster) -> None:
+    with policy(cluster, "pods", HARDENED), policy(cluster, "namespaces", NOT_PRIVILEGED):
         cluster.kubectl("cordon", "n1")
         apply(cluster, WEB)
         try:

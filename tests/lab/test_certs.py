@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
     from scaler.lab.machine import LabMachine
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "renewal"
 RELEASE = "6564a39"

@@ -103,6 +103,7 @@ def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) ->
         cluster.pristine()
 
 
+@pytest.mark.alone
 def test_a_master_whose_kubelet_has_stopped_is_replaced(tmp_path: Path) -> None:
     with running_cluster("broken", tmp_path, up=("--masters", "2", "--workers", "0")) as cluster:
         run_pod_on(cluster, "m1")

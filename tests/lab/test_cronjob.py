@@ -254,6 +254,7 @@ def connected(home: Cluster, target: Cluster) -> Iterator[None]:
         yield
 
 
+@pytest.mark.alone
 def test_a_cronjob_adds_a_node_to_a_second_cluster(home: Cluster, tmp_path: Path) -> None:
     name = f"{NAME}-far"
     with (

@@ -249,9 +249,12 @@ def test_timers_scale_up_before_a_boundary_of_the_clock_and_down_behind_it_and_a
     lead = 3 * (time.monotonic() - began) + 5
     boundary = datetime.fromtimestamp((datetime.now(UTC).timestamp() + lead) // 10 * 10 + 10, UTC)
     guards = {"max_change": 2, "min_ready": 3}
+    # On a busy machine, two seconds do not decide which job gets the lock. So the second waits for the first's journal.
+    wait = f"""until grep -qsE '"job": ?"up"' {SHARED}/state/{NAME}/runs/*.jsonl; do sleep 0.2; done"""
+    after_up = guards | {"no_alert": ["sh", "-c", wait], "alert_timeout": "3m"}
     controller.install(
         up=scale(4, at(boundary - timedelta(seconds=1)), guards=guards),
-        down=scale(2, at(boundary + timedelta(seconds=1)), guards=guards, wait_lock="5m"),
+        down=scale(2, at(boundary + timedelta(seconds=1)), guards=after_up, wait_lock="5m"),
     )
     (up,) = controller.ended("up", 1, timeout=300)
     assert (up["result"], up["exit_code"]) == ("done", 0), (up, controller.log("up"))

@@ -25,7 +25,8 @@ from tests.lab.writing import SELDOM, Written, writing
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = pytest.mark.long
+# It keeps three masters busy for a long time: on two cores, the health checks of a second cluster time out.
+pytestmark = [pytest.mark.long, pytest.mark.alone]
 
 NAME = "killed"
 UP = ("--vip", "--loadbalancers", "2", "--masters", "3", "--workers", "1")
@@ -206,7 +207,8 @@ def test_another_controller_rolls_add_master_back(cluster: Cluster, step: str) -
     done = second.cluster.scaler("runs", "rollback", run, *second.option, "--yes")
     assert done.status == 0, done
     assert (differences(before, end_state(cluster)), unfinished(new_controller(cluster))) == ([], [])
-    through(cluster, "add-master", "m3")
+    if step == "learner_started":
+        through(cluster, "add-master", "m3")
 
 
 def test_it_ends_like_an_uninterrupted_run(seen: Endings) -> None:

@@ -175,6 +175,17 @@ def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: LabMachine, w
 
 
 @pytest.mark.long
+def test_a_host_can_be_reset_while_a_private_mount_namespace_has_its_disk(m1: LabMachine) -> None:
+    argv = ["unshare", "--mount", "sh", "-c", "echo; exec cat"]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout is not None
+        holder.stdout.readline()
+        m1.reset()
+        assert len(loops_on(m1.directory)) == 1
+    m1.power_on()
+
+
+@pytest.mark.long
 def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: LabMachine) -> None:
     m1.cut()
     assert not m1.answers()

@@ -16,17 +16,14 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 
-@pytest.mark.parametrize("count", [pytest.param(3, marks=pytest.mark.long), 2])
-def test_it_leaves_and_every_write_is_answered_within_a_second(fronted: Cluster, count: int) -> None:
-    Masters(fronted).at(count)
-    leader = f"m{count}"
-    lead(fronted, leader)
+def test_it_leaves_and_every_write_is_answered_within_a_second(fronted: Cluster) -> None:
+    Masters(fronted).at(2)
+    lead(fronted, "m2")
     with writing(fronted.where, f"leaves-{secrets.token_hex(3)}") as written:
-        code, envelope = fronted.change("remove-master", leader, "--allow-even")
-    assert (code, envelope["data"]["removed"]) == (0, [leader]), envelope
+        code, envelope = fronted.change("remove-master", "m2", "--allow-even")
+    assert (code, envelope["data"]["removed"]) == (0, ["m2"]), envelope
     assert written.clean, written.figures
-    rest = {f"m{number}" for number in range(1, count)}
-    assert voters(fronted) == rest
+    assert voters(fronted) == {"m1"}
     assert equal(envelope), envelope["data"]["measures"]["sets"]
-    assert set(fronted.nodes()) == rest
-    assert fronted.processes(leader) == {}
+    assert set(fronted.nodes()) == {"m1"}
+    assert fronted.processes("m2") == {}

@@ -107,6 +107,7 @@ def test_what_is_planted_is_found_with_host_and_line_while_it_runs_on(cluster: C
     assert cluster.processes(HOST) == before
 
 
+@pytest.mark.alone
 def test_what_a_later_version_breaks_is_found_before_it_comes(tmp_path: Path) -> None:
     with running_cluster("older", tmp_path, up=("--kubernetes", "1.30", "--workers", "0")) as cluster:
         cluster.hosts[HOST].exec(["sed", "-i", "/^kind:/a featureGates: {CPUManager: true}", CONFIG])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
@@ -39,6 +40,13 @@ kind: PodSecurityConfiguration
 defaults: {enforce: privileged}
 exemptions: {namespaces: [kube-system]}
 """,
+    "authorization.yaml": """\
+apiVersion: apiserver.config.k8s.io/v1
+kind: AuthorizationConfiguration
+authorizers:
+  - {type: Node, name: node}
+  - {type: RBAC, name: rbac}
+""",
 }
 NEW_KEY = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 
@@ -56,9 +64,14 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         cluster = create_hosts(name, tmp_path_factory.mktemp("state"), "--masters", "2", "--workers", "0")
         for file, text in FILES.items():
             (cluster.where.inventory / file).write_text(text)
-        flags = {"admission-control-config-file": "/etc/kubernetes/admission.yaml"}
+        flags = {
+            "admission-control-config-file": "/etc/kubernetes/admission.yaml",
+            "authorization-config": "/etc/kubernetes/authorization.yaml",
+            "authorization-mode": None,
+        }
         files = {f"/etc/kubernetes/{file}": file for file in FILES}
         set_variables(cluster, {"kube_apiserver_extra_args": flags, "kube_apiserver_files": files})
+        set_variables(cluster, {"kubelet_config": {"kubeReserved": {"memory": "100Mi"}}})
         code, result = cluster.change("init")
         assert code == 0, result["error"]
         yield cluster
@@ -168,3 +181,12 @@ def test_the_new_master_enforces_the_admission_policy(grown: Cluster) -> None:
 
 def test_the_new_member_has_the_first_ones_quota(grown: Cluster) -> None:
     assert etcdctl(grown, "endpoint", "status", on="m2")[0]["Status"]["dbSizeQuota"] == QUOTA
+
+
+@pytest.mark.parametrize("name", ["m1", "m2"])
+def test_every_master_runs_with_the_settings_of_the_inventory(grown: Cluster, name: str) -> None:
+    command = grown.hosts[name].exec(["sh", "-c", "tr '\\0' ' ' < /proc/$(pidof kube-apiserver)/cmdline"]).out
+    assert "--authorization-config=/etc/kubernetes/authorization.yaml" in command
+    assert "--authorization-mode" not in command
+    configuration = json.loads(grown.kubectl("get", "--raw", f"/api/v1/nodes/{name}/proxy/configz"))
+    assert configuration["kubeletconfig"]["kubeReserved"] == {"memory": "100Mi"}

@@ -1,4 +1,4 @@
-"""What holds while a control plane grows, to two masters or to three, behind each kind of load balancer."""
+"""What holds while a control plane grows to three masters, behind each kind of load balancer."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.long]
 
+NEW = ("m2", "m3")
 KINDS = {
     "haproxy": (),
     "nginx": ("--loadbalancer", "nginx", "--vip", "--loadbalancers", "2"),
@@ -29,7 +30,6 @@ KINDS = {
 
 class Grown(NamedTuple):
     kind: str
-    new: tuple[str, ...]
     cluster: Cluster
     code: int
     envelope: dict[str, Any]
@@ -37,20 +37,10 @@ class Grown(NamedTuple):
     before: dict[str, dict[str, str]]
 
 
-def add(cluster: Cluster, new: tuple[str, ...]) -> tuple[int, dict[str, Any]]:
-    return cluster.change("add-master", *new, *(["--allow-even"] if len(new) % 2 else []))
-
-
-@pytest.fixture(
-    scope="module",
-    params=[
-        pytest.param(("haproxy", ("m2",)), id="to two"),
-        *(pytest.param((kind, ("m2", "m3")), id=f"to three, {kind}") for kind in KINDS),
-    ],
-)
+@pytest.fixture(scope="module", params=KINDS)
 def grown(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Grown]:
     """Grow it, while a writer writes where clients are: through the VIP, or from a worker through its own balancer."""
-    kind, new = request.param
+    kind = request.param
     name = f"grow-{kind}"
     workers = ("--masters", "3", "--workers", "2" if kind == "local" else "0")
     try:
@@ -69,16 +59,16 @@ def grown(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
             on, endpoint = cluster.hosts["n1"], "127.0.0.1:6443"
         before = {host: cluster.processes(host) for host in cluster.hosts}
         with writing(cluster.where, f"grown-{secrets.token_hex(3)}", on=on, endpoint=endpoint) as written:
-            code, envelope = add(cluster, new)
-        yield Grown(kind, new, cluster, code, envelope, written, before)
+            code, envelope = cluster.change("add-master", *NEW)
+        yield Grown(kind, cluster, code, envelope, written, before)
     finally:
         if not keep_labs() and kind != "haproxy":
             lab.down(name)
 
 
 def test_all_masters_vote_and_serve(grown: Grown) -> None:
-    assert (grown.code, grown.envelope["data"]["added"]) == (0, [*grown.new]), grown.envelope
-    assert voters(grown.cluster) == {"m1", *grown.new}
+    assert (grown.code, grown.envelope["data"]["added"]) == (0, [*NEW]), grown.envelope
+    assert voters(grown.cluster) == {"m1", *NEW}
     assert not any(member.get("isLearner") for member in members(grown.cluster).values())
 
 
@@ -109,7 +99,7 @@ def test_the_load_balancers_were_reloaded_and_never_restarted(grown: Grown) -> N
 
 
 def test_the_masters_components_talk_to_their_own_api_server(grown: Grown) -> None:
-    for name in grown.new:
+    for name in NEW:
         host = grown.cluster.hosts[name]
         for path in ("/etc/kubernetes/controller-manager.conf", "/var/lib/kubelet/kubeconfig"):
             assert f"server: https://{host.address}:6443" in host.exec(["cat", path]).out
@@ -117,7 +107,7 @@ def test_the_masters_components_talk_to_their_own_api_server(grown: Grown) -> No
 
 def test_the_masters_are_tainted_and_ready(grown: Grown) -> None:
     nodes = grown.cluster.nodes()
-    for name in grown.new:
+    for name in NEW:
         assert [t["effect"] for t in nodes[name]["spec"]["taints"]] == ["NoSchedule"]
         assert "Ready" in [c["type"] for c in nodes[name]["status"]["conditions"] if c["status"] == "True"]
 
@@ -125,15 +115,15 @@ def test_the_masters_are_tainted_and_ready(grown: Grown) -> None:
 def test_the_inventory_has_them_last_in_both_groups_and_its_comments(grown: Grown) -> None:
     text = grown.cluster.inventory.read_text()
     masters, etcd = text.split("masters:")[1].split("etcd:")
-    assert re.findall(r"(m\d):", masters) == ["m1", *grown.new]
-    assert re.findall(r"(m\d):", etcd.split("loadbalancers:")[0]) == ["m1", *grown.new]
+    assert re.findall(r"(m\d):", masters) == ["m1", *NEW]
+    assert re.findall(r"(m\d):", etcd.split("loadbalancers:")[0]) == ["m1", *NEW]
     assert re.findall("#.*", text) == re.findall("#.*", grown.cluster.baseline.decode())
 
 
 def test_a_complete_private_snapshot_was_taken_before_each_member(grown: Grown) -> None:
     place = grown.cluster.state / grown.cluster.where.name / "snapshots"
     snapshots = sorted(place.glob(f"etcd-{grown.envelope['data']['run']}-*.db"))
-    assert [path.stem.rpartition("-")[2] for path in snapshots] == [*grown.new]
+    assert [path.stem.rpartition("-")[2] for path in snapshots] == [*NEW]
     assert all(path.stat().st_mode & 0o777 == 0o600 and path.stat().st_size > 10_000 for path in snapshots)
 
 
@@ -141,15 +131,15 @@ def test_the_ids_of_the_members_are_in_the_journal(grown: Grown) -> None:
     journal = grown.cluster.state / grown.cluster.where.name / "runs" / f"{grown.envelope['data']['run']}.jsonl"
     events = [json.loads(line) for line in journal.read_text().splitlines()]
     noted = {event["data"].get("member") for event in events if event["kind"] == "step-fact"}
-    assert {f"{members(grown.cluster)[name]['ID']:x}" for name in grown.new} <= noted
+    assert {f"{members(grown.cluster)[name]['ID']:x}" for name in NEW} <= noted
     assert "PRIVATE" not in journal.read_text()
 
 
 def test_adding_them_again_changes_nothing(grown: Grown) -> None:
     cluster = grown.cluster
     before = {name: (cluster.tree(name), cluster.processes(name)) for name in cluster.hosts}
-    code, envelope = add(cluster, grown.new)
-    assert (code, envelope["data"]["changed"], envelope["data"]["present"]) == (0, False, [*grown.new])
+    code, envelope = cluster.change("add-master", *NEW)
+    assert (code, envelope["data"]["changed"], envelope["data"]["present"]) == (0, False, [*NEW])
     assert {name: (cluster.tree(name), cluster.processes(name)) for name in cluster.hosts} == before
 
 

@@ -67,7 +67,7 @@ def test_the_page_ends_with_three_masters_behind_one_endpoint_a_worker_and_dns(h
         assert done.status == 0, f"{line}\n{done.out}\n{done.err}"
         return done.out
 
-    page = PAGE.read_text(encoding="utf-8").partition("\n## Use an existing cluster")[0]
+    page = PAGE.read_text(encoding="utf-8")
     page = re.sub("|".join(HOSTS), lambda found: str(hosts.hosts[HOSTS[found[0]]].address), page)
     new, *others = "".join(re.findall(r"^```\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)).splitlines()
     variables = {k: v for k, v in yaml.safe_load(hosts.variables.read_text()).items() if OF_THE_LAB.fullmatch(k)}

@@ -159,6 +159,7 @@ def six_hosts(tmp_path: Path) -> Iterator[Cluster]:
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_three_masters_and_three_workers_reboot_once_each_though_the_run_is_killed(six_hosts: Cluster) -> None:
     cluster = six_hosts
     count_boots(cluster, *WORKERS, *MASTERS)

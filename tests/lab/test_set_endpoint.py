@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = pytest.mark.lab
+# Beside a second cluster with three masters on two cores, Keepalived's checks time out and the VIP moves.
+pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
 RELEASE = "4fe46c8"
 # The issuer of hard-way is the URL of m1. The master of opt-kubernetes is a Node. kubeasz has local load balancers.

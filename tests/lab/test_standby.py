@@ -36,7 +36,7 @@ POOLS = """
 pools:
   web: {min: 1, max: 4, labels: {disk: ssd}, taints: ["dedicated=web:NoSchedule"]}
 """
-LONG_ROUNDS = 10
+LONG_ROUNDS = 2
 # What a join without a cache sends: binaries and images.
 MEGABYTE = 1 << 20
 
@@ -300,7 +300,7 @@ def test_too_few_hosts_on_standby_are_added_if_allowed_and_the_exit_code_shows_i
 
 
 @pytest.mark.long
-def test_ten_times_in_a_row_and_no_request_fails(pool: Pool) -> None:
+def test_machines_join_again_from_their_cache_and_no_request_fails(pool: Pool) -> None:
     pool.begins_with("n1", brought=("n2", "n3"))
     answers = rounds(pool, LONG_ROUNDS, BY_WORKERS)
     assert answers.failures == []

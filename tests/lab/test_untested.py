@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -72,20 +72,18 @@ def test_verify_runs_what_it_can_while_the_other_nodes_are_full(cluster: Cluster
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("master_is_full", [False, True])
-def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster, *, master_is_full: bool) -> None:
+def test_the_network_of_an_old_node_fails_no_new_one(cluster: Cluster) -> None:
     cluster.have_workers("n1")
     rule = ["FORWARD", "-t", "mangle", "-j", "DROP"]
     cluster.hosts["n1"].exec(["iptables", "-I", *rule])
     try:
-        with existing(cluster, filler(cluster, "m1")) if master_is_full else nullcontext():
+        # The first old node that runs its pod becomes the peer. A full master makes sure that it is n1.
+        with existing(cluster, filler(cluster, "m1")):
             code, envelope = cluster.add("n2")
     finally:
         cluster.hosts["n1"].exec(["iptables", "-D", *rule])
-    assert (code, "n2" in envelope["data"]["later"]) == (0, master_is_full), envelope
-    # The first old node that runs its pod becomes the peer. Only a full master makes sure that it is n1.
-    if master_is_full:
-        assert naming("n1", "network") in envelope["data"]["warnings"]
+    assert (code, "n2" in envelope["data"]["later"]) == (0, True), envelope
+    assert naming("n1", "network") in envelope["data"]["warnings"]
 
 
 @pytest.mark.long

@@ -105,6 +105,7 @@ def kill_at(cluster: Cluster, moment: tuple[str, str], *argv: str) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_a_released_cluster_is_upgraded_under_load_although_the_run_is_killed(tmp_path: Path) -> None:
     (released := tmp_path / "release").mkdir()
     extract("4fe46c8", released)

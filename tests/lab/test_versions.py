@@ -13,7 +13,9 @@ from tests.lab.conftest import running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-RELEASES = os.environ.get("RELEASES", "").split() or ["1.20", "1.30", "1.34", ".".join(map(str, versions.LAST))]
+# All other tests run on the newest release, so only make versions names it.
+NEWEST = ".".join(map(str, versions.LAST))
+RELEASES = (os.environ.get("RELEASES") or "1.20 1.30 1.34").replace("newest", NEWEST).split()
 
 
 @pytest.mark.parametrize("release", RELEASES)

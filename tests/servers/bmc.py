@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socketserver
 import threading
 import uuid
 from contextlib import contextmanager
@@ -100,21 +101,22 @@ def ipmi(machine: Wired) -> Iterator[dict[str, Any]]:
             return 0xD5
         return 0
 
-    server = bmc.Bmc({USER: PASSWORD}, port=0, address="127.0.0.1")
-    server.port = server.serversocket.getsockname()[1]
-    server.get_power_state = lambda: int(machine.running)
-    server.power_on, server.power_off = lambda: switch(on=True), lambda: switch(on=False)
-    stop = threading.Event()
+    class Packets(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            receiver = Session.bmc_handlers.get(self.client_address, {}).get(port, device)
+            receiver.pktqueue.append((self.request[0], self.client_address, server.socket))
+            receiver.process_pktqueue()
 
-    def listen() -> None:
-        while not stop.is_set():
-            Session.wait_for_rsp(0.05)
-
-    thread = threading.Thread(target=listen, daemon=True)
-    thread.start()
-    try:
-        login = {"power_user": USER, "power_password": PASSWORD, "power_ipmi_options": ["-C", "3"]}
-        yield {"power": "ipmi", "power_address": f"127.0.0.1:{server.port}", **login}
-    finally:
-        stop.set()
-        thread.join()
+    # Not pyghmi's own loop: its two threads set the socket to blocking and back, and one of them can then wait forever.
+    with socketserver.UDPServer(("127.0.0.1", 0), Packets) as server, mock.patch.dict(Session.bmc_handlers):
+        port = server.server_address[1]
+        with mock.patch.object(Session, "_assignsocket", return_value=server.socket):
+            device = bmc.Bmc({USER: PASSWORD}, port=port, address="127.0.0.1")
+        device.get_power_state = lambda: int(machine.running)
+        device.power_on, device.power_off = lambda: switch(on=True), lambda: switch(on=False)
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            login = {"power_user": USER, "power_password": PASSWORD, "power_ipmi_options": ["-C", "3"]}
+            yield {"power": "ipmi", "power_address": f"127.0.0.1:{port}", **login}
+        finally:
+            server.shutdown()

@@ -1,14 +1,165 @@
-"""``make long`` runs its tests by part: each file that has some is one, by its name."""
+"""``make long`` runs its tests by part, two parts at a time, and remembers what has passed on a commit."""
 
 from __future__ import annotations
 
+import sys
+from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
+from scaler.gateways.local.process import Completed, run
+from scripts.long import parts
+
 TESTS = Path(__file__).parents[1]
+# In two pieces, or this file would be a part.
+LONG, ALONE = "pytest.mark." + "long", "pytest.mark." + "alone"
+FILE = """
+import os, time, pytest
+from pathlib import Path
+pytestmark = [{marks}]
+def note(word):
+    with open("{events}", "a") as file:
+        file.write(f"{{word}} {name} {{os.getpid()}} {{os.environ['SCALER_TEST_LAB']}}\\n")
+def wait_for(text):
+    deadline = time.monotonic() + 60
+    while text not in Path("{events}").read_text():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+def test_it():
+    note("start")
+    {body}
+    note("end")
+"""
+
+
+@dataclass
+class Checkout:
+    root: Path
+
+    @property
+    def events(self) -> Path:
+        return self.root.parent / "events"
+
+    def add(self, name: str, body: str = "pass", marks: str = LONG) -> None:
+        text = FILE.format(name=name, body=body, marks=marks, events=self.events)
+        (self.root / f"tests/lab/test_{name}.py").write_text(text)
+
+    def git(self, *argv: str) -> str:
+        return run(["git", "-C", str(self.root), "-c", "user.name=test", "-c", "user.email=", *argv]).out.strip()
+
+    def commit(self) -> str:
+        self.git("add", "--all")
+        self.git("commit", "--allow-empty", "--message=Change")
+        return self.git("rev-parse", "HEAD")
+
+    def long(self, *argv: str) -> Completed:
+        self.events.write_text("")
+        environment = {
+            "PYTHONPATH": str(TESTS.parent),
+            "SCALER_CACHE_DIR": str(self.root.parent / "cache"),
+            "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        }
+        return run(
+            ["env", "-C", str(self.root), sys.executable, "-m", "scripts.long", *argv],
+            env=environment,
+            check=False,
+            timeout=300,
+        )
+
+    def noted(self) -> list[list[str]]:
+        return [line.split() for line in self.events.read_text().splitlines()]
+
+    def started(self) -> list[str]:
+        return sorted(name for word, name, *_ in self.noted() if word == "start")
+
+
+@pytest.fixture
+def checkout(tmp_path: Path) -> Checkout:
+    made = Checkout(tmp_path / "checkout")
+    (made.root / "tests/lab").mkdir(parents=True)
+    (made.root / ".gitignore").write_text("__pycache__\n/cache/\n")
+    made.git("init")
+    return made
+
+
+def rows(done: Completed) -> dict[str, list[str]]:
+    """Return the table's passed and skipped tests, commit and result, by part."""
+    cells = [[cell.strip() for cell in line.split("|")[1:-1]] for line in done.out.splitlines() if line[0] == "|"]
+    return {part: [passed, skipped, *rest] for part, passed, skipped, _, *rest in cells[2:]}
 
 
 def test_every_long_test_is_in_exactly_one_part() -> None:
-    mark = "mark." + "long"
-    marked = [path.name for path in TESTS.rglob("*.py") if mark in path.read_text(encoding="utf-8")]
-    assert len(marked) == len(set(marked)) > 0
-    assert [name for name in marked if not name.startswith("test_")] == []
+    marked = [path for path in TESTS.rglob("*.py") if LONG in path.read_text(encoding="utf-8")]
+    found = parts.find(TESTS)
+    assert sorted(file for part in found for file in part.files) == sorted(marked)
+    names = {parts.name_of(path) for path in marked}
+    assert len(names) == len(marked)
+    assert set(" ".join(parts.MERGED.values()).split()) <= names
+    assert names.isdisjoint(part.name for part in found if len(part.files) > 1)
+
+
+def test_two_parts_run_at_once_in_two_labs_and_none_beside_one_that_is_alone(checkout: Checkout) -> None:
+    checkout.add("a", marks=f"{LONG}, {ALONE}")
+    checkout.add("b", "wait_for('start c')")
+    checkout.add("c", "wait_for('start b')")
+    commit = checkout.commit()[:8]
+    done = checkout.long()
+    assert (done.status, rows(done)) == (0, {name: ["1", "0", commit, "passed"] for name in "abc"})
+    assert [event[:2] for event in checkout.noted()[-2:]] == [["start", "a"], ["end", "a"]]
+    assert len({lab for _, name, _, lab in checkout.noted() if name != "a"}) == 2
+
+
+def test_merged_files_share_a_process_and_only_those_that_failed_run_again(checkout: Checkout) -> None:
+    checkout.add("status", "pytest.skip()")
+    checkout.add("verify", "assert False")
+    commit = checkout.commit()[:8]
+    done = checkout.long()
+    assert (done.status, rows(done)) == (1, {"inspection": ["0", "1", commit, "failed: verify"]})
+    assert len({process for _, _, process, _ in checkout.noted()}) == 1
+    assert (checkout.long().status, checkout.started()) == (1, ["verify"])
+    assert (checkout.long("status", "--again").status, checkout.started()) == (0, ["status"])
+
+
+def test_results_of_earlier_commits_count_only_with_since(checkout: Checkout) -> None:
+    checkout.add("a")
+    checkout.add("b", "assert False")
+    first = checkout.commit()
+    checkout.long()
+    checkout.add("b")
+    second = checkout.commit()
+    assert {row[-1] for row in rows(checkout.long("--jobs=0")).values()} == {"not run"}
+    done = checkout.long("--since", first)
+    assert (done.status, checkout.started()) == (0, ["b"])
+    assert [row[2] for row in rows(done).values()] == [first[:8], second[:8]]
+
+
+def test_results_with_uncommitted_changes_are_not_remembered(checkout: Checkout) -> None:
+    checkout.add("a", "assert False")
+    checkout.commit()
+    checkout.add("a")
+    assert checkout.long().status == 0
+    checkout.git("checkout", ".")
+    assert rows(checkout.long("--jobs=0"))["a"][-1] == "not run"
+
+
+def test_a_file_whose_process_dies_has_not_passed_and_earlier_files_are_kept(checkout: Checkout) -> None:
+    checkout.add("benchmark")
+    checkout.add("status", "assert 1 + 1 == 3")
+    checkout.add("verify", "os._exit(0)")
+    checkout.commit()
+    done = checkout.long()
+    assert (done.status, rows(done)["inspection"][-1]) == (1, "failed: status; not run: verify")
+    (log,) = checkout.root.parent.glob("cache/long/*/inspection.log")
+    assert "1 + 1 == 3" in log.read_text()
+
+
+@pytest.mark.parametrize(("argv", "named"), [(["a", "nothing"], "the parts are: a"), (["--since=nothing"], "nothing")])
+def test_unknown_parts_and_commits_are_refused_before_anything_runs(
+    checkout: Checkout, argv: list[str], named: str
+) -> None:
+    checkout.add("a")
+    checkout.commit()
+    done = checkout.long(*argv)
+    assert (done.status, checkout.started()) == (2, [])
+    assert named in done.err
