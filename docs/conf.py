@@ -1,4 +1,4 @@
-"""Sphinx: what makes these pages. Build them with: sphinx-build -W docs docs/_build."""
+"""The settings of Sphinx, for make docs."""
 
 from scaler import __version__
 
@@ -7,5 +7,8 @@ version = release = __version__
 extensions = ["myst_parser"]
 exclude_patterns = ["_build"]
 html_theme = "furo"
-html_title = "scaler"
-myst_heading_anchors = 3
+html_title = f"scaler {version}"
+highlight_language = "text"
+myst_heading_anchors = 4
+html_static_path = ["_static"]
+html_css_files = ["manual.css"]

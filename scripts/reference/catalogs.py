@@ -9,7 +9,7 @@ from scaler.plan.catalog.changes import ABANDON, HOST_CHANGES, POOL_CHANGES, ROL
 from scaler.plan.catalog.steps import STEPS
 from scaler.plan.plan import AnyPlan
 from scripts.reference import examples
-from scripts.reference.markdown import code, from_text, table
+from scripts.reference.markdown import code, table
 
 _ROLLBACKS = {"undo": "undoes its steps", "plan": "runs a plan of its own", None: "no"}
 
@@ -22,7 +22,6 @@ def blocks() -> dict[str, str]:
         "managed order": "\n".join(_orders(POOL_CHANGES, examples.pool_plans())),
         "points of no return": code(name for name in STEPS if steps.find(name).commits),
         "rights": _rights(),
-        **{name: f"**{from_text(steps.find(name).title)}.** Phase: {step.phase}." for name, step in STEPS.items()},
     }
 
 

@@ -22,6 +22,7 @@ from scaler.plan.catalog.steps import STEPS
 from scaler.steps.context import NoUndo
 from scaler.verify import checks as verify_checks
 from scripts.reference.commands import COMMANDS
+from scripts.reference.markdown import from_text
 from scripts.reference.pages import REFERENCE, outdated
 
 if TYPE_CHECKING:
@@ -78,7 +79,7 @@ def test_an_edited_block_is_restored(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("page", "old", "new", "fix"),
     [
-        ("steps.md", "<!-- pki_made begin -->", "", "add <!-- pki_made begin"),
+        ("steps.md", "<!-- changes begin -->", "", "add <!-- changes begin"),
         ("commands-workers.md", "<!-- scaler reboot end -->", "", "add <!-- scaler reboot begin"),
         ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler restart", "delete .* scaler restart begin"),
         ("commands-workers.md", "<!-- scaler reboot", "<!-- scaler repair", "delete .* scaler repair begin"),
@@ -108,11 +109,11 @@ def test_every_verb_of_the_lab_is_explained() -> None:
     assert len(verbs) == argument.help.count(",") + 1
 
 
-def test_every_step_has_its_heading_and_undo() -> None:
+def test_every_step_has_its_heading_title_and_phase() -> None:
     sections = _sections("steps.md")
     assert {heading.strip("`") for heading in sections if heading.startswith("`")} == set(STEPS)
-    assert [name for name in STEPS if f"<!-- {name} begin -->" not in sections[f"`{name}`"]] == []
-    assert [name for name in STEPS if "\nUndo: " not in sections[f"`{name}`"]] == []
+    for name, step in STEPS.items():
+        assert sections[f"`{name}`"].lstrip().startswith(f"**{from_text(steps.find(name).title)}** ({step.phase}).")
 
 
 def test_a_new_change_outdates_the_page(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -122,7 +123,7 @@ def test_a_new_change_outdates_the_page(monkeypatch: pytest.MonkeyPatch) -> None
 
 def test_a_step_that_can_be_rolled_back_says_so() -> None:
     sections = _sections("steps.md")
-    nothing = {name for name in STEPS if "\nUndo: none." in sections[f"`{name}`"]}
+    nothing = {name for name in STEPS if "\nUndo: " not in sections[f"`{name}`"]}
     assert nothing == {name for name in STEPS if isinstance(steps.find(name), NoUndo)}
 
 

@@ -16,8 +16,7 @@ if TYPE_CHECKING:
 
 SOURCES = Path(scaler.__file__).parent
 ROOT = Path(__file__).parents[2]
-DOCS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
-DOCS += sorted((ROOT / "changelog.d").glob("*.md"))
+DOCS = sorted([*ROOT.glob("*.md"), ROOT / "tests/released/README.md", *(ROOT / "docs").rglob("*.md")])
 COINED = re.compile(
     r"\b(told|living|anew|taken back|given back|stands? firm|made it|sold "
     r"out|unfit|rehears\w+|voters?)\b",

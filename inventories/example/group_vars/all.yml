@@ -265,7 +265,7 @@ runc_version: "1.4.5"
 # ---- Files of this machine -------------------------------------------------------------------------------------------
 
 # Directory with the cluster's CAs (ca, etcd-ca, front-proxy-ca: .crt and .key), sa.pub, sa.key and encryption.yaml.
-# scaler init creates them or keeps existing ones; add-node does not read them. Only you may have read access to the
+# scaler init creates them or keeps existing ones; add-node reads at most ca.crt. Only you may have read access to the
 # keys.
 # pki_dir: pki
 
@@ -299,8 +299,7 @@ runc_version: "1.4.5"
 # Private key for SSH. Without it the agent's and your own default keys are tried.
 # ansible_ssh_private_key_file: ~/.ssh/id_ed25519
 
-# HOST:PORT of a jump host, if hosts cannot be reached directly. The login there uses the agent's and your own default
-# keys.
+# HOST:PORT of a jump host, if hosts cannot be reached directly. It must accept the same key as the host.
 # ssh_jump: 192.0.2.1:22
 
 # User on the jump host.
