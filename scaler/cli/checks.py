@@ -134,7 +134,7 @@ def lint(
             lint_report = service.inspect_file(file, component, target=target)
         else:
             if component or not cluster:
-                raise InputError("use --cluster, or --file", hint="--component goes with --file")
+                raise InputError("use --cluster, or --file", hint="--component goes with --file" if component else "")
             known = read_cluster(cluster)
             chosen = service.choose(known, hosts or [])
             with opened(known) as session:

@@ -31,7 +31,7 @@ def version(directory: Path) -> str:
 def test_a_wheel_has_the_commit_of_its_clone_and_not_that_of_a_repository_around_it(tmp_path: Path) -> None:
     clone = tmp_path / "clone"
     shutil.copytree(ROOT / "scaler", clone / "scaler", ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
+    for name in ("pyproject.toml", "README.md", "CHANGELOG.md", "LICENSE"):
         shutil.copy(ROOT / name, clone)
     output(tmp_path, "git", "init")
     output(tmp_path, "git", "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "--allow-empty", "-m", "A")

@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 def built(tmp_path_factory: pytest.TempPathFactory) -> dict[str, set[str]]:
     """Return the files in the wheel and in the source archive of a clone in which somebody manages a cluster."""
     clone = tmp_path_factory.mktemp("clone")
-    for name in ("pyproject.toml", "README.md", "LICENSE", ".gitignore"):
+    for name in ("pyproject.toml", "README.md", "CHANGELOG.md", "LICENSE", ".gitignore"):
         shutil.copy(ROOT / name, clone)
     for name in ("docs", "inventories", "playbooks", "scaler", "templates"):
         shutil.copytree(ROOT / name, clone / name, ignore=shutil.ignore_patterns("__pycache__"))
@@ -38,7 +38,7 @@ def test_no_inventory_of_the_user_is_in_it(built: dict[str, set[str]], kind: str
 
 def test_the_wheel_has_each_page_playbook_template_and_example(built: dict[str, set[str]]) -> None:
     tracked = subprocess.run(
-        ["git", "ls-files", "docs", "inventories", "playbooks", "templates"],
+        ["git", "ls-files", "CHANGELOG.md", "docs", "inventories", "playbooks", "templates"],
         cwd=ROOT,
         check=True,
         capture_output=True,
