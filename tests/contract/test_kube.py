@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import copy
 import secrets
 from typing import TYPE_CHECKING, Any
 
@@ -25,13 +26,17 @@ from scaler.gateways.kube import (
     UnknownResourceError,
     client,
     manifests,
+    pods,
     resources,
 )
 from scaler.gateways.kube.resources import CONFIG_MAPS, CSRS, NODES, PODS, Resource
 from scaler.gateways.kube.watch import Watcher
+from scaler.model.pods import Pod
+from scaler.model.state import STARTUP_TAINT
 from scaler.pki.certificates import new_key
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube, node
+from tests.fakes.lost_responses import lose_responses
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -127,6 +132,28 @@ class Contract:
                 kube.delete(unknown, ["a"])
         with pytest.raises(UnknownResourceError):
             kube.resource_of("absent.example/v1", "Thing")
+
+    def test_writes_whose_responses_are_lost_succeed(self, kube: Kube, namespace: str, node: str) -> None:
+        kube.create([document(CONFIG_MAPS, "other", namespace, {"run": "other"})])
+        lossy = copy.copy(kube)
+        lossy.connection = copy.copy(kube.connection)
+        lose_responses(lossy)
+        (made,) = lossy.create([document(CONFIG_MAPS, "a", namespace, {"run": "this"})])
+        assert made["metadata"]["uid"] == kube.get(CONFIG_MAPS, ["a"], namespace=namespace)[0]["metadata"]["uid"]
+        with pytest.raises(AlreadyExistsError):
+            lossy.create([document(CONFIG_MAPS, "other", namespace, {"run": "this"})])
+        lossy.delete(CONFIG_MAPS, ["a"], namespace=namespace, wait=True)
+        assert names(kube.get(CONFIG_MAPS, namespace=namespace, labels="run")) == ["other"]
+        lossy.patch(NODES, node, {"spec": {"taints": [{"key": STARTUP_TAINT, "effect": "NoSchedule"}]}})
+        lossy.uncordon([node])
+        assert STARTUP_TAINT not in str(kube.get(NODES, [node])[0]["spec"])
+
+    def test_a_forced_deletion_spares_a_successor_of_the_same_name(self, kube: Kube, namespace: str) -> None:
+        first = Pod.model_validate(create_pod(kube, namespace, "db-0"))
+        pods.end_at_once(kube, [first])
+        second = create_pod(kube, namespace, "db-0")
+        pods.end_at_once(kube, [first])
+        assert [each["metadata"]["uid"] for each in kube.get(PODS, namespace=namespace)] == [second["metadata"]["uid"]]
 
     def test_refusals_have_their_status_and_reason(self, kube: Kube, namespace: str) -> None:
         kube.create([document(CONFIG_MAPS, "a", namespace)])

@@ -50,13 +50,14 @@ _FROM_KUBELET = re.compile(r"/(pods/[^/]+/(log|exec|portforward)|nodes/[^/]+/pro
 class Kube:
     """A client for one API server, or for the load balancer before them; threads may share it.
 
-    Reads are retried, so that a failover of the load balancer does not cause a rollback. A write is repeated only if
-    it was not sent, or throttled. A method for several objects tries all of them, and then raises the first refusal.
+    A request that gets no response is repeated, so that a failover of the load balancer does not cause a rollback. So a
+    write may be carried out twice: one that must not hit a newer object needs a precondition. A method for several
+    objects tries all of them, and then raises the first refusal.
     """
 
     def __init__(self, connection: ApiConnection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
         self.connection, self.server, self._clock = connection, server, clock
-        self._timeout, self._attempts, self._repeatable = 20.0, attempts, False
+        self._timeout, self._attempts, self._shares = 20.0, attempts, False
         self._throttled_seconds = _THROTTLED_SECONDS
         # By the UID of a pod, until when its eviction is throttled.
         self._throttled: dict[str, tuple[float, KubeError]] = {}
@@ -81,10 +82,10 @@ class Kube:
         client._timeout, client._throttled_seconds, client._attempts = seconds, seconds, 1  # noqa: SLF001
         return client
 
-    def repeatable(self) -> Self:
-        """Return a client for writes that may be sent twice: they share connections, as reads do."""
+    def sharing(self) -> Self:
+        """Return a client whose writes share connections, as reads do; it may repeat one without noticing."""
         client = copy.copy(self)
-        client._repeatable = True  # noqa: SLF001
+        client._shares = True  # noqa: SLF001
         return client
 
     def retry_throttled(self, request: Callable[[], T]) -> T:
@@ -95,6 +96,10 @@ class Kube:
             return isinstance(e, errors.TooManyRequestsError) and (e.retry_after > 0 or next(attempt) < self._attempts)
 
         return retry(self._clock, request, when=repeats, seconds=self._throttled_seconds)
+
+    def retry_changed(self, update: Callable[[], T]) -> T:
+        """Repeat ``update``, which reads an object and writes it, while the object is changed in between."""
+        return retry(self._clock, update, when=lambda e: isinstance(e, errors.ObjectChangedError), attempts=10)
 
     def must_be_ready(self) -> None:
         """Probe /readyz once; raises NotReadyError if the server answers that it is not ready."""
@@ -199,7 +204,15 @@ class Kube:
 
         def create_one(body: JsonObject) -> JsonObject:
             resource, namespace, name = self._identify(body)
-            return self._json("POST", self._path(resource, namespace), f"create {resource} {name}", body, query=query)
+            path = self._path(resource, namespace)
+            try:
+                return self._json("POST", path, f"create {resource} {name}", body, query=query)
+            except KubeError as e:
+                # An earlier attempt may have created it. A quota then refuses this one before the name is compared.
+                found = self.find(resource, name, namespace=namespace) if e.repeated and name and not dry_run else None
+                if found is None or not _is_made_from(found, body):
+                    raise
+                return found
 
         # An object may need an earlier one, and concurrent writes to a ResourceQuota conflict.
         bodies = list(objects)
@@ -259,8 +272,7 @@ class Kube:
         def uncordon_one(name: str) -> None:
             self.untaint(self.patch(NODES, name, {"spec": {"unschedulable": False}}), STARTUP_TAINT)
 
-        repeat = partial(retry, self._clock, when=lambda e: isinstance(e, errors.ObjectChangedError), attempts=10)
-        _try_each(lambda name: repeat(partial(uncordon_one, name)), nodes)
+        _try_each(lambda name: self.retry_changed(partial(uncordon_one, name)), nodes)
 
     def untaint(self, node: JsonObject, key: str, *, uncordon: bool = False) -> None:
         """Remove the taint ``key`` if ``node`` has it; raises ObjectChangedError if the Node was changed since."""
@@ -358,11 +370,8 @@ class Kube:
                 csr["status"]["conditions"] = [*conditions, approval]
                 self.replace(csr, subresource="approval")
 
-        def changed(error: ScalerError) -> bool:
-            return isinstance(error, errors.ObjectChangedError)
-
         # kube-controller-manager may approve the same request at the same time.
-        _try_each(lambda name: retry(self._clock, partial(approve_one, name), when=changed, attempts=5), names)
+        _try_each(lambda name: self.retry_changed(partial(approve_one, name)), names)
 
     def allows(self, user: str, groups: Iterable[str], **attributes: str) -> bool:
         """Return whether ``user`` is authorized for a request with these ``resourceAttributes``."""
@@ -487,18 +496,24 @@ class Kube:
         body: JsonObject | None = None,
         **how: Any,  # noqa: ANN401
     ) -> T:
+        attempts = count()
+
         def request() -> T:
-            with self._open(method, path, action, body, reuse=method == "GET" or self._repeatable, **how) as response:
+            with self._open(method, path, action, body, reuse=method == "GET" or self._shares, **how) as response:
                 try:
                     return parse(response.read())
                 except (TypeError, ValueError) as e:
                     raise KubeError(f"{action}: the response is not that of an API server") from e
 
-        def repeats(e: ScalerError) -> bool:
-            unsent = isinstance(e, errors.SilentServerError) and e.unsent
-            return isinstance(e, UnreachableError) and (method == "GET" or unsent)
+        def attempt() -> T:
+            repeated = next(attempts) > 0
+            try:
+                return self.retry_throttled(request)
+            except KubeError as e:
+                e.repeated = repeated
+                raise
 
-        return retry(self._clock, partial(self.retry_throttled, request), when=repeats, attempts=self._attempts)
+        return retry(self._clock, attempt, when=lambda e: isinstance(e, UnreachableError), attempts=self._attempts)
 
     @contextmanager
     def _open(  # noqa: PLR0913 - all but four are named
@@ -535,6 +550,13 @@ class Kube:
 
 def _several(resource: Resource | tuple[Resource, ...]) -> tuple[Resource, ...]:
     return (resource,) if isinstance(resource, Resource) else resource
+
+
+def _is_made_from(stored: JsonObject, body: JsonObject) -> bool:
+    """Return whether an object has the labels and annotations of ``body``; the API server changes other fields."""
+    meta, given = stored["metadata"], body["metadata"]
+    marked = all((given.get(key) or {}).items() <= meta.get(key, {}).items() for key in ("labels", "annotations"))
+    return marked and "deletionTimestamp" not in meta
 
 
 def _replacing_ports(part: Any, key: str = "") -> Any:  # noqa: ANN401 - any JSON value

@@ -1,7 +1,7 @@
 """Connect to the API server of a kubeconfig: TLS, credentials, credential plugins and proxies.
 
-Only reads of objects, and writes that may be sent twice, share connections. A probe on an old connection would not test
-a load balancer's present backends, and another write that fails on a stale connection cannot safely be repeated.
+Only reads of objects and uploads of journals share connections. A probe on an old connection would not test a load
+balancer's present backends, and the sender of another write must know whether it was repeated.
 """
 
 from __future__ import annotations
@@ -143,13 +143,11 @@ class ApiConnection:
             with self._send(context, request, reuse=reuse) as response:
                 yield response
         except httpx.TimeoutException as e:
-            unsent = isinstance(e, httpx.ConnectTimeout)
-            limit = limit_text(Exact((timeouts.connect if unsent else timeout) or 0))
-            raise NoAnswerError(f"no answer from {address} within {limit}", unsent=unsent) from e
+            seconds = timeouts.connect if isinstance(e, httpx.ConnectTimeout) else timeout
+            raise NoAnswerError(f"no answer from {address} within {limit_text(Exact(seconds or 0))}") from e
         except httpx.RequestError as e:
             cause = f"the proxy answered {e}" if isinstance(e, httpx.ProxyError) else str(e).split("] ", 1)[-1]
-            unsent = isinstance(e, httpx.ConnectError)
-            raise SilentServerError(f"{address}: {cause or 'the connection was closed'}", unsent=unsent) from e
+            raise SilentServerError(f"{address}: {cause or 'the connection was closed'}") from e
 
     @contextmanager
     def _send(self, context: Exported, request: httpx.Request, *, reuse: bool) -> Iterator[httpx.Response]:

@@ -20,12 +20,14 @@ class KubeError(ScalerError):
     """The API server refused a request.
 
     ``status`` is the HTTP status; ``reason``, ``causes`` and ``detail``, its message, are from the server's Status.
+    If it was ``repeated``, the server may have carried out an earlier attempt, whose response was lost.
     """
 
     kind = "kube"
     status = 0
     reason = ""
     causes: tuple[str, ...] = ()
+    repeated = False
 
     def __init__(self, message: str, *, hint: str = "") -> None:
         super().__init__(message, hint=hint)
@@ -107,14 +109,13 @@ class PluginError(UnauthorizedError):
 
 
 class SilentServerError(UnreachableError):
-    """The API server does not answer, for the reason ``why``; ``unsent`` if no connection was made for the request."""
+    """The API server does not answer, for the reason ``why``."""
 
     summary = "the API server does not answer"
-    unsent = False
 
-    def __init__(self, why: str, *, unsent: bool = False) -> None:
+    def __init__(self, why: str) -> None:
         super().__init__(f"{self.summary}: {why}", hint="check the load balancer and the masters")
-        self.why, self.unsent = why, unsent
+        self.why = why
 
 
 class NoAnswerError(SilentServerError):

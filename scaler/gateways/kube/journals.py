@@ -135,8 +135,8 @@ def write(kube: Kube, stored: StoredJournal, content: bytes) -> StoredJournal:
 
     def put(version: str) -> JsonObject:
         if version:
-            return kube.repeatable().replace({**secret, "metadata": {**meta, "resourceVersion": version}})
-        return kube.repeatable().create([{**secret, "metadata": meta}])[0]
+            return kube.sharing().replace({**secret, "metadata": {**meta, "resourceVersion": version}})
+        return kube.sharing().create([{**secret, "metadata": meta}])[0]
 
     try:
         written = put(stored.version)
@@ -151,9 +151,9 @@ def mark_unneeded(kube: Kube, run: str) -> None:
     """Record that no later command has to read the journal of ``run``."""
     with suppress(NotFoundError):
         changes = {"metadata": {"labels": {_NEEDED: "false"}}}
-        kube.repeatable().patch(SECRETS, name_of(run), changes, namespace=NAMESPACE)
+        kube.sharing().patch(SECRETS, name_of(run), changes, namespace=NAMESPACE)
 
 
 def delete(kube: Kube, run: str) -> None:
     """Delete the Secret of ``run``."""
-    kube.repeatable().delete(SECRETS, [name_of(run)], namespace=NAMESPACE)
+    kube.sharing().delete(SECRETS, [name_of(run)], namespace=NAMESPACE)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import KubeError, resources
+from scaler.gateways.kube import KubeError, ObjectChangedError, resources
 from scaler.gateways.parallel import Threads
 from scaler.model.pods import Pod
 from scaler.model.workload import Attachment, BatchJob, Budget, PersistentVolume, Workload
@@ -99,8 +100,11 @@ def last_warning(kube: Kube, namespace: str, name: str) -> str:
 
 def end_at_once(kube: Kube, pods: Iterable[Pod]) -> None:
     """Force-delete ``pods``, without waiting for a kubelet; only for a node that is verified as permanently lost."""
-    for pod in pods:
-        kube.delete(resources.PODS, [pod.metadata.name], namespace=pod.metadata.namespace, grace_seconds=0)
+    for meta in (pod.metadata for pod in pods):
+        # The successor of a StatefulSet's pod has the same name.
+        with suppress(ObjectChangedError):
+            same = {"uid": meta.uid}
+            kube.delete(resources.PODS, [meta.name], namespace=meta.namespace, grace_seconds=0, preconditions=same)
 
 
 def budgets(kube: Kube) -> list[Budget]:

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import power
 from scaler.errors import StepError
-from scaler.gateways.clock import retry, wait_while
-from scaler.gateways.kube import ObjectChangedError, nodes, pods, resources
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import nodes, pods, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import FixedDescription, failures_on
 from scaler.steps.host_identity import is_same
@@ -64,7 +64,7 @@ def _set_taint(context: StepContext, host: Host, *, wanted: bool) -> None:
             taints = {"taints": [*others, *[OUT_OF_SERVICE] * adds]}
             context.kube.patch(resources.NODES, host.name, {"metadata": version, "spec": taints})
 
-    retry(context.clock, change, when=lambda e: isinstance(e, ObjectChangedError), attempts=5)
+    context.kube.retry_changed(change)
 
 
 RELEASE_VOLUMES = ReleaseVolumes()

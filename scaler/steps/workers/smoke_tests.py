@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.gateways.clock import retry
 from scaler.gateways.kube import SilentServerError
 from scaler.model.summaries import host_list, shown
 from scaler.model.verification import Result
@@ -58,9 +56,7 @@ def run_smoke_tests(
         context.warn(fault)
     try:
         caches = dns.wait_for_caches(context.kube, context.clock, names)
-        verify = partial(_verify, context, names, peers, existing, caches)
-        # A VIP that moves, or an API server that restarts, ends connections: here of the setup, below of the checks.
-        results = retry(context.clock, verify, when=lambda e: isinstance(e, SilentServerError), attempts=2)
+        results = _verify(context, names, peers, existing, caches)
     except ScalerError as e:
         if blocks_joins(e) or not context.plan.allow_untested:
             resume = f"scaler runs resume {context.run}"
@@ -70,10 +66,11 @@ def run_smoke_tests(
         for name in names:
             _leave_for_verify(context, name, "the smoke tests", e.message)
         return {}
+    # A VIP that moves, or an API server that restarts, ends the connections of the checks.
     if lost := {each.node for each in results if _only_lost_the_api(each)}:
         context.say("the API server did not answer: repeating the smoke tests")
         with suppress(ScalerError):
-            again = {each.node: each for each in verify() if each.node in lost}
+            again = {each.node: each for each in _verify(context, names, peers, existing, caches) if each.node in lost}
             results = [again.get(each.node, each) for each in results]
     old = {node.name for node in existing} - set(names)
     results = [_with_cache(_without_consequences(each), caches.get(each.node)) for each in results]

@@ -34,6 +34,7 @@ from scaler.model.etcd import Alarm
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.kubelets import serving_spec
+from tests.fakes.lost_responses import lose_responses
 from tests.fakes.managed import Managed
 from tests.fakes.reboots import BOOT_SECONDS, KUBELET_SECONDS
 from tests.fakes.scheduler import CPUS, FakeScheduler
@@ -48,66 +49,66 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event
 
 SELF_MANAGED = """
-command                              | given              | effect        | w1 down                            | m1 down       | lb1 down | w1 cordoned | full            | w1 unfinished | m1 unfinished
-add-node w4                          |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-remove-node w1                       |                    | -w1           | --dead                             | ok            | ok       | ok          | --allow-pending | --dead        | ok
-remove-node w2                       |                    | -w2           | ok                                 | ok            | ok       | ok          | --allow-pending | ok            | ok
-remove-node w2 --dead                | lost w2            | -w2           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-replace-node w1                      |                    | +w4 -w1       | --dead                             | ok            | ok       | ok          | ok              | --dead        | ok
-replace-node w2                      |                    | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-replace-node w2 --dead               | lost w2            | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-replace-node --outdated              | outdated w2        | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-scale --pool web --to 4              |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-scale --pool web --to 2              |                    | workers=2     | remove-node                        | ok            | ok       | ok          | --allow-pending | remove-node   | ok
-prefetch w4                          |                    | prefetched=w4 | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-reboot w1                            |                    | rebooted=w1   | boot                               | ok            | ok       | ok          | --allow-pending | then boot     | ok
-reboot w2                            |                    | rebooted=w2   | ok                                 | ok            | ok       | ok          | --allow-pending | ok            | ok
-reboot m2                            |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | ok
-reboot lb2                           |                    | rebooted=lb2  | ok                                 | ok            | boot     | ok          | ok              | ok            | ok
-reboot --pool web                    |                    | rebooted=w3   | --skip-unhealthy                   | ok            | ok       | ok          | --allow-pending | then boot     | ok
-upgrade --to 1.27                    |                    | upgraded=w3   | --skip-unhealthy                   | boot          | ok       | ok          | --allow-pending | --skip-unhealthy | resume
-repair                               | hung w2            | rebooted=w2   | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok
-repair                               | broken w2          | +w4 -w2       | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok
-add-master m6 --allow-even           |                    | +m6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
-remove-master m2 --allow-even        |                    | -m2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
-remove-master m2 --dead --allow-even | 5 masters, lost m2 | -m2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
-replace-master m2 m6                 |                    | +m6 -m2       | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
-replace-master m1 m6 --dead          | lost m1            | +m6 -m1       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-add-etcd e6 --allow-even             | 3 etcd             | +e6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
-remove-etcd e2 --allow-even          | 3 etcd             | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
-remove-etcd e2 --dead --allow-even   | 3 etcd, lost e2    | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok
-add-loadbalancer w4                  |                    | balancer=w4   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-remove-loadbalancer lb1              |                    | lbs=lb2       | ok                                 | ok            | --dead   | ok          | ok              | ok            | ok
-remove-loadbalancer lb1 --dead       | lost lb1           | lbs=lb2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-set-endpoint --address 10.0.0.2:6443 |                    | moved=w2      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-snapshot                             |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-defrag                               | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok
-defrag                               | filled m2          | alarms=0      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-certs renew w2                       | expiring w2        | renewed=w2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-certs renew m2                       | expiring m2        | renewed=m2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-certs renew                          | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok
-certs approve                        | requesting w2      | approved=w2   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-runs resume RUN                      | joining w4         | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-runs rollback RUN                    | joining w4         | -w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-job run backup                       |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-job run defrag                       | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok
-job run grow                         |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok
-job run renew                        | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok
-job run repair                       | hung w2            | rebooted=w2   | then replace-node                  | ok            | ok       | ok          | ok              | ok            | ok
-job run reboot-m2                    |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | resume
+command                              | given              | effect        | w1 down                            | m1 down       | lb1 down | w1 cordoned | full            | w1 unfinished | m1 unfinished | responses lost
+add-node w4                          |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+remove-node w1                       |                    | -w1           | --dead                             | ok            | ok       | ok          | --allow-pending | --dead        | ok            | ok
+remove-node w2                       |                    | -w2           | ok                                 | ok            | ok       | ok          | --allow-pending | ok            | ok            | ok
+remove-node w2 --dead                | lost w2            | -w2           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+replace-node w1                      |                    | +w4 -w1       | --dead                             | ok            | ok       | ok          | ok              | --dead        | ok            | ok
+replace-node w2                      |                    | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+replace-node w2 --dead               | lost w2            | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+replace-node --outdated              | outdated w2        | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+scale --pool web --to 4              |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+scale --pool web --to 2              |                    | workers=2     | remove-node                        | ok            | ok       | ok          | --allow-pending | remove-node   | ok            | ok
+prefetch w4                          |                    | prefetched=w4 | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+reboot w1                            |                    | rebooted=w1   | boot                               | ok            | ok       | ok          | --allow-pending | then boot     | ok            | ok
+reboot w2                            |                    | rebooted=w2   | ok                                 | ok            | ok       | ok          | --allow-pending | ok            | ok            | ok
+reboot m2                            |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | ok            | ok
+reboot lb2                           |                    | rebooted=lb2  | ok                                 | ok            | boot     | ok          | ok              | ok            | ok            | ok
+reboot --pool web                    |                    | rebooted=w3   | --skip-unhealthy                   | ok            | ok       | ok          | --allow-pending | then boot     | ok            | ok
+upgrade --to 1.27                    |                    | upgraded=w3   | --skip-unhealthy                   | boot          | ok       | ok          | --allow-pending | --skip-unhealthy | resume     | ok
+repair                               | hung w2            | rebooted=w2   | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok            | ok
+repair                               | broken w2          | +w4 -w2       | --max-unhealthy, then replace-node | ok            | ok       | ok          | ok              | ok            | ok            | ok
+add-master m6 --allow-even           |                    | +m6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok            | ok
+remove-master m2 --allow-even        |                    | -m2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok            | ok
+remove-master m2 --dead --allow-even | 5 masters, lost m2 | -m2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok            | ok
+replace-master m2 m6                 |                    | +m6 -m2       | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok            | ok
+replace-master m1 m6 --dead          | lost m1            | +m6 -m1       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+add-etcd e6 --allow-even             | 3 etcd             | +e6           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok            | ok
+remove-etcd e2 --allow-even          | 3 etcd             | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok            | ok
+remove-etcd e2 --dead --allow-even   | 3 etcd, lost e2    | -e2           | ok                                 | remove-master | ok       | ok          | ok              | ok            | ok            | ok
+add-loadbalancer w4                  |                    | balancer=w4   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+remove-loadbalancer lb1              |                    | lbs=lb2       | ok                                 | ok            | --dead   | ok          | ok              | ok            | ok            | ok
+remove-loadbalancer lb1 --dead       | lost lb1           | lbs=lb2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+set-endpoint --address 10.0.0.2:6443 |                    | moved=w2      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+snapshot                             |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+defrag                               | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok            | ok
+defrag                               | filled m2          | alarms=0      | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+certs renew w2                       | expiring w2        | renewed=w2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+certs renew m2                       | expiring m2        | renewed=m2    | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+certs renew                          | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok            | ok
+certs approve                        | requesting w2      | approved=w2   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+runs resume RUN                      | joining w4         | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+runs rollback RUN                    | joining w4         | -w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+job run backup                       |                    | snapshots=1   | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+job run defrag                       | fragmented m2      | defragged=m2  | ok                                 | boot          | ok       | ok          | ok              | ok            | ok            | ok
+job run grow                         |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
+job run renew                        | expiring w2        | renewed=w2    | ok                                 | then boot     | ok       | ok          | ok              | ok            | ok            | ok
+job run repair                       | hung w2            | rebooted=w2   | then replace-node                  | ok            | ok       | ok          | ok              | ok            | ok            | ok
+job run reboot-m2                    |                    | rebooted=m2   | ok                                 | boot          | ok       | ok          | ok              | ok            | resume        | ok
 """  # noqa: E501 - one row for each command
 MANAGED = """
-command                             | given | effect            | web-1 down | web-1 cordoned | full            | web-1 unfinished
-add-node --pool web --count 1       |       | web=4 db=1        | ok         | ok             | ok              | ok
-remove-node web-1                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
-remove-node web-2                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
-replace-node web-2                  |       | web=3 db=1 -web-2 | ok         | ok             | ok              | ok
-scale --pool web --to 4 --verify    |       | web=4 db=1        | ok         | ok             | ok              | ok
-scale --pool web --to 2             |       | web=2 db=1        | ok         | ok             | --allow-pending | ok
-pool create new --like web --size 1 |       | new=1             | ok         | ok             | ok              | ok
-pool replace web new                |       | new=3 web=0       | ok         | ok             | ok              | ok
-pool delete db                      |       | db=0              | ok         | ok             | --allow-pending | ok
-pool autoscale web --min 1 --max 5  |       | autoscaled=web    | ok         | ok             | ok              | ok
+command                             | given | effect            | web-1 down | web-1 cordoned | full            | web-1 unfinished | responses lost
+add-node --pool web --count 1       |       | web=4 db=1        | ok         | ok             | ok              | ok               | ok
+remove-node web-1                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok               | ok
+remove-node web-2                   |       | web=2 db=1        | ok         | ok             | --allow-pending | ok               | ok
+replace-node web-2                  |       | web=3 db=1 -web-2 | ok         | ok             | ok              | ok               | ok
+scale --pool web --to 4 --verify    |       | web=4 db=1        | ok         | ok             | ok              | ok               | ok
+scale --pool web --to 2             |       | web=2 db=1        | ok         | ok             | --allow-pending | ok               | ok
+pool create new --like web --size 1 |       | new=1             | ok         | ok             | ok              | ok               | ok
+pool replace web new                |       | new=3 web=0       | ok         | ok             | ok              | ok               | ok
+pool delete db                      |       | db=0              | ok         | ok             | --allow-pending | ok               | ok
+pool autoscale web --min 1 --max 5  |       | autoscaled=web    | ok         | ok             | ok              | ok               | ok
 """  # noqa: E501 - one row for each command
 WITHOUT_A_ROW = {
     "changes nothing": "help, version, completion, status, lint, certs list, inventory show, inventory check, "
@@ -254,6 +255,8 @@ def cause_fault(cluster: WholeCluster, operator: Operator, fault: str) -> None:
             cluster.kube.cordon([name])
         case ["full"]:
             cluster.scheduler.scale(3 * CPUS)
+        case ["responses", "lost"]:
+            lose_responses(cluster.kube)
         case ["w1", "unfinished"]:
             # The host does not boot.
             cluster.reboots.stuck.add("w1")
@@ -378,6 +381,8 @@ def test_managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cell: Cell) ->
             kube.cordon([name])
         case [name, "unfinished"]:
             operator.kill(f"remove-node {name}", "nodes_drained")
+        case ["responses", "lost"]:
+            lose_responses(kube)
 
     def state() -> str:
         kube.get(resources.PODS)

@@ -211,7 +211,7 @@ class CalicoDriver(Plain):
 
     def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
         """Write ``urls`` into calico-config."""
-        endpoints.write(clients.kube, found, urls)
+        clients.kube.retry_changed(lambda: endpoints.write(clients.kube, found, urls))
 
 
 def _store(clients: CniClients, environment: Mapping[str, str]) -> Datastore | None:

@@ -230,12 +230,11 @@ def test_an_expired_certificate_is_named(connect: Any, server: Server, monkeypat
         connect().version()
 
 
-def test_repeats_a_read_after_a_lost_connection_and_never_a_write(connect: Any, server: Server) -> None:
-    server.statuses = [0, 503, 200, 0]
+def test_repeats_a_read_and_a_write_after_a_lost_connection(connect: Any, server: Server) -> None:
+    server.statuses = [0, 503, 200, 0, 503, 200]
     assert connect().version()
-    with pytest.raises(SilentServerError):
-        connect().cordon(["w1"])
-    assert len(server.requests) == 4
+    connect().cordon(["w1"])
+    assert len(server.requests) == 6
 
 
 @pytest.mark.parametrize("fault", [0, HANG])

@@ -73,31 +73,6 @@ def test_the_tests_are_repeated_once_if_the_connection_to_the_api_is_lost(
     assert (calls.count("n2"), namespaces(fakes)) == (2, set())
 
 
-def lose_responses(fakes: Fakes, kind: str, losses: int) -> None:
-    """Break the connections of the first requests that create an object of ``kind``."""
-    left = iter(range(losses))
-
-    def refuse(request: Request) -> str:
-        if (request.verb, request.kind) == ("create", kind) and next(left, None) is not None:
-            raise SilentServerError("Server disconnected without sending a response.")
-        return ""
-
-    fakes.kube.refuse = refuse
-
-
-@pytest.mark.parametrize("kind", ["Namespace", "Service", "Pod"])
-def test_the_tests_are_repeated_if_the_api_is_lost_while_their_objects_are_created(fakes: Fakes, kind: str) -> None:
-    lose_responses(fakes, kind, 1)
-    assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert (fakes.context.untested, namespaces(fakes)) == ({}, set())
-
-
-def test_nodes_stay_untested_if_the_api_is_lost_again(fakes: Fakes) -> None:
-    lose_responses(fakes, "Namespace", 2)
-    with pytest.raises(UntestedError, match=SilentServerError.summary):
-        STEP.apply(fakes.context, fakes.hosts)
-
-
 def report(fakes: Fakes, condition: Callable[[float], JsonObject]) -> None:
     """Give n2 the Ready condition that ``condition`` returns for each time."""
 
