@@ -62,7 +62,7 @@ class Crowd:
         cluster = read_cluster(str(Lab(name).inventory))
         self._settings, self._hosts_file = cluster.settings, cluster.hosts_file
         # Otherwise each of thousands of writes opens a connection.
-        self._kube = Kube.connect(cluster.settings.admin_kubeconfig).repeatable()
+        self._kube = Kube.connect(cluster.settings.admin_kubeconfig).sharing()
         self._hosts = {host.name: host for host in lab.find_hosts(name)}
         self._master = self._hosts[cluster.masters[0].name]
         # From the end: kube-controller-manager gives real nodes the first ones.

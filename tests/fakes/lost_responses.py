@@ -34,5 +34,5 @@ def lose_responses(kube: Kube) -> None:
                 raise SilentServerError("peer closed connection without sending complete message body")
             yield response
 
-    kube.connection.open = lossy  # type: ignore[method-assign, assignment]
+    kube.connection.open = lossy  # type: ignore[method-assign]
     kube._attempts = 4
