@@ -73,6 +73,19 @@ def test_the_tests_are_repeated_once_if_the_connection_to_the_api_is_lost(
     assert (calls.count("n2"), namespaces(fakes)) == (2, set())
 
 
+@pytest.mark.parametrize("kind", ["Namespace", "Service", "Pod"])
+def test_nodes_stay_untested_if_the_api_stays_away_while_objects_are_created(fakes: Fakes, kind: str) -> None:
+    def refuse(request: Request) -> str:
+        if (request.verb, request.kind) == ("create", kind):
+            raise SilentServerError("Server disconnected without sending a response.")
+        return ""
+
+    fakes.kube.refuse = refuse
+    with pytest.raises(UntestedError, match=SilentServerError.summary):
+        STEP.apply(fakes.context, fakes.hosts)
+    assert namespaces(fakes) == set()
+
+
 def report(fakes: Fakes, condition: Callable[[float], JsonObject]) -> None:
     """Give n2 the Ready condition that ``condition`` returns for each time."""
 
