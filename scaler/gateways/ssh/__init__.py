@@ -129,7 +129,7 @@ def fingerprint(key: paramiko.PKey) -> str:
     return key.fingerprint
 
 
-def host_key(address: str, port: int) -> paramiko.PKey:
+def host_key(address: str, port: int, name: str = "") -> paramiko.PKey:
     """Return the SSH host key of the server at ``address``, without verification and without a login."""
     try:
         with socket.create_connection((address, port), timeout=scaled(CONNECT_TIMEOUT)) as raw:
@@ -137,7 +137,8 @@ def host_key(address: str, port: int) -> paramiko.PKey:
     except socket.gaierror as e:
         raise UnreachableError(f"{address} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
-        raise UnreachableError(f"{address}:{port} shows no SSH host key: {_why(e)}") from e
+        where = f"{address}:{port}" if name in {"", address} else f"{name} ({address}:{port})"
+        raise UnreachableError(f"{where} shows no SSH host key: {_why(e)}") from e
 
 
 def _why(error: Exception, seconds: float | None = None) -> str:
@@ -324,7 +325,7 @@ class ParamikoSsh:
         """Return the SSH host key of ``host``, without verification and without a login there."""
         channel = self._through(host)
         if channel is None:
-            return host_key(host.connection.address, host.connection.port)
+            return host_key(host.connection.address, host.connection.port, host.name)
         try:
             return _shown_key(channel)
         except (OSError, paramiko.SSHException, EOFError) as e:

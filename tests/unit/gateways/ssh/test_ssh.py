@@ -252,6 +252,14 @@ def test_a_port_that_speaks_no_ssh_shows_no_key(silent_port: int, monkeypatch: p
         ssh.host_key("127.0.0.1", silent_port)
 
 
+def test_a_host_that_shows_no_key_is_named(silent_port: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ssh, "CONNECT_TIMEOUT", 0.2)
+    (n1,) = hosts("n1")
+    connection = n1.connection.model_copy(update={"address": "127.0.0.1", "port": silent_port})
+    with pytest.raises(UnreachableError, match=rf"^n1 \(127.0.0.1:{silent_port}\) shows no SSH host key"):
+        ParamikoSsh(tmp_path / "known_hosts").host_key(n1.model_copy(update={"connection": connection}))
+
+
 def test_a_closed_port_shows_no_key(silent_port: int) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         closed = server.getsockname()[1]
