@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import signal
 import socket
+import time
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.lab
 
 MIB = 1 << 20
+# What an abort may take on a machine that is busy: it waits for no step, and gives the lease back.
+ABORT_SECONDS = 10.0
 
 
 @pytest.fixture(autouse=True)
@@ -312,6 +315,7 @@ def test_a_terminated_run_stops_cleanly_and_releases_its_lease(cluster: Cluster,
 
 @pytest.mark.long
 def test_a_second_interruption_aborts_the_run_and_releases_its_lease(cluster: Cluster, tmp_path: Path) -> None:
+    began = 0.0
     with cluster.start("add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl") as process:
         assert process.stdout is not None
         for line in process.stdout:
@@ -319,7 +323,9 @@ def test_a_second_interruption_aborts_the_run_and_releases_its_lease(cluster: Cl
             if (event.get("kind"), event.get("step")) == ("step-intent", "kubelet_joined"):
                 process.send_signal(signal.SIGINT)
             if event.get("message", "").startswith("interrupted"):
+                began = time.monotonic()
                 process.send_signal(signal.SIGINT)
+    assert time.monotonic() - began < ABORT_SECONDS
     assert (process.returncode, event["error"]["kind"]) == (10, "aborted")
     assert "aborted in the middle" in event["error"]["message"]
     code, envelope = cluster.add("n1", SCALER_STATE_DIR=str(tmp_path))

@@ -223,10 +223,10 @@ def test_a_shifted_clock_is_seen_over_ssh(m1: LabMachine) -> None:
 
     m1.set_clock(-3600)
     for user, prefix in (("root", ""), ("ops", ""), ("ops", "sudo -n ")):
-        assert skew(f"{prefix}date +%s.%N", user) == pytest.approx(-3600, abs=60)
-        assert skew(f"{prefix}python3 -c 'import time; print(time.time())'", user) == pytest.approx(-3600, abs=60)
+        assert skew(f"{prefix}date +%s.%N", user) == pytest.approx(-3600, abs=3)
+        assert skew(f"{prefix}python3 -c 'import time; print(time.time())'", user) == pytest.approx(-3600, abs=3)
     m1.set_clock(0)
-    assert skew("date +%s.%N", "root") == pytest.approx(0, abs=60)
+    assert skew("date +%s.%N", "root") == pytest.approx(0, abs=3)
 
 
 @pytest.mark.long
