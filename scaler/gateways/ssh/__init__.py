@@ -131,14 +131,17 @@ def fingerprint(key: paramiko.PKey) -> str:
 
 def host_key(address: str, port: int, name: str = "") -> paramiko.PKey:
     """Return the SSH host key of the server at ``address``, without verification and without a login."""
+
+    def named(where: str) -> str:
+        return where if name in {"", address} else f"{name} ({where})"
+
     try:
         with socket.create_connection((address, port), timeout=scaled(CONNECT_TIMEOUT)) as raw:
             return _shown_key(raw)
     except socket.gaierror as e:
-        raise UnreachableError(f"{address} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
+        raise UnreachableError(f"{named(address)} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
-        where = f"{address}:{port}" if name in {"", address} else f"{name} ({address}:{port})"
-        raise UnreachableError(f"{where} shows no SSH host key: {_why(e)}") from e
+        raise UnreachableError(f"{named(f'{address}:{port}')} shows no SSH host key: {_why(e)}") from e
 
 
 def _why(error: Exception, seconds: float | None = None) -> str:

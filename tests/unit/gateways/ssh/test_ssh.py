@@ -260,6 +260,15 @@ def test_a_host_that_shows_no_key_is_named(silent_port: int, tmp_path: Path, mon
         ParamikoSsh(tmp_path / "known_hosts").host_key(n1.model_copy(update={"connection": connection}))
 
 
+def test_a_host_whose_address_does_not_resolve_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    def unknown(*_: object) -> None:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+    monkeypatch.setattr(socket, "getaddrinfo", unknown)
+    with pytest.raises(UnreachableError, match=r"^n1 \(localhost\) does not resolve"):
+        ssh.host_key("localhost", 22, "n1")
+
+
 def test_a_closed_port_shows_no_key(silent_port: int) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         closed = server.getsockname()[1]
