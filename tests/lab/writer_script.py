@@ -22,6 +22,8 @@ from typing import Any
 AGAIN_SECONDS = 1
 # nginx has no health checks: now and then it lets a new connection wait a whole second for a master that is lost.
 CONNECT_SECONDS = 0.3
+# The check after the last write is repeated for so long: its connection may be closed like any other.
+CHECK_SECONDS = 30
 # ConfigMaps that are written in turn.
 MAPS = 20
 # Seconds without an answered write from which on the time is reported.
@@ -140,10 +142,18 @@ class Writer:
         return False
 
     def end(self) -> None:
-        """Hold that all that was answered is there, and take the maps away."""
-        for name in list(self.numbers):
-            if self.inspect(name):
-                self.ask("DELETE", self.path(name))
+        """Check that each answered write is there, and delete the maps."""
+        deadline, left = time.monotonic() + CHECK_SECONDS, list(self.numbers)
+        while left:
+            try:
+                if self.inspect(left[-1]):
+                    del self.numbers[left[-1]]  # or a repeated check would report the deleted map as lost
+                    self.ask("DELETE", self.path(left[-1]))
+                left.pop()
+            except (OSError, http.client.HTTPException):
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.02)
 
 
 def main() -> None:

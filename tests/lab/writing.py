@@ -114,3 +114,4 @@ def writing(
             }
             with Path(os.environ.get(FIGURES, os.devnull)).open("a") as file:
                 file.write(f"{lab.name} {prefix}: {json.dumps(found)}\n")
+    assert out, f"the writer {prefix} ended with exit code {process.returncode}: see the captured stderr"
