@@ -25,12 +25,14 @@ if TYPE_CHECKING:
 class Admission:
     """Adapts test objects to the admission policies, LimitRanges and ResourceQuotas of an existing namespace."""
 
-    def __init__(self, scratch: ScratchNamespace, image: str) -> None:
+    def __init__(self, scratch: ScratchNamespace, image: str, slowdown: int = 1) -> None:
         found = scratch.kube.get((resources.LIMIT_RANGES, resources.RESOURCE_QUOTAS), namespace=scratch.namespace)
         limit_ranges = [item for each in found if each["kind"] == "LimitRange" for item in each["spec"]["limits"]]
         self.quotas = Quotas([each for each in found if each["kind"] == "ResourceQuota"])
         self._scratch = scratch
-        self._place = PodPlace(scratch.namespace, "", 0, image, scratch.run, scratch.site, tuple(limit_ranges))
+        self._place = PodPlace(
+            scratch.namespace, "", 0, image, scratch.run, scratch.site, tuple(limit_ranges), slowdown=slowdown
+        )
         self._forms: dict[tuple[Build, tuple[Taint, ...]], PodPlace | RefusedError] = {}
 
     def place(

@@ -33,7 +33,7 @@ class PodPlace(NamedTuple):
 
     ``number`` identifies the node in the names of objects. ``site`` is the inventory's verify_pods. ``limit_ranges``
     are the items of the namespace's LimitRanges, and ``taints`` are the node's taints. With ``use_node_name``, pods set
-    nodeName and so bypass the scheduler.
+    nodeName and so bypass the scheduler. ``slowdown`` multiplies the intervals at which the pods start processes.
     """
 
     namespace: str
@@ -46,6 +46,7 @@ class PodPlace(NamedTuple):
     taints: tuple[Taint, ...] = ()
     use_node_name: bool = False
     seccomp: bool = True
+    slowdown: int = 1
 
     @property
     def prefix(self) -> str:
@@ -112,6 +113,8 @@ def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, *
     for probe in {"startupProbe", "readinessProbe", "livenessProbe"} & more.keys():
         # The kubelet's default of 1 s is too short for an exec probe through Docker on a busy host.
         result[probe] = {"timeoutSeconds": scaled_int(5), **result[probe]}
+        if "exec" in result[probe]:
+            result[probe]["periodSeconds"] *= place.slowdown
     if _TMP in script:
         result["volumeMounts"] = [*result.get("volumeMounts", ()), {"name": f"tmp-{name}", "mountPath": _TMP}]
     return result

@@ -80,11 +80,11 @@ def _host(place: PodPlace) -> list[JsonObject]:
 
 
 def _switchable_container(place: PodPlace, kind: str) -> JsonObject:
-    port = _READINESS_PORTS[kind]
+    port, pause = _READINESS_PORTS[kind], f"sleep {0.3 * place.slowdown:g}"
     # The probe fails while /tmp/off exists, so a check can switch the container's readiness with exec.
     script = (
-        f"trap 'exit 0' TERM; while :; do {_pass_probe(kind, port)}; while [ ! -e /tmp/off ]; do sleep 0.3; done; "
-        f'{_fail_probe(kind)}; while [ -e /tmp/off ]; do sleep 0.3; done; [ "$p" ] && kill $p; wait; done'
+        f"trap 'exit 0' TERM; while :; do {_pass_probe(kind, port)}; while [ ! -e /tmp/off ]; do {pause}; done; "
+        f'{_fail_probe(kind)}; while [ -e /tmp/off ]; do {pause}; done; [ "$p" ] && kill $p; wait; done'
     )
     probe = {**_probe_handler(kind, port), "periodSeconds": 1, "failureThreshold": 1}
     return container(place, kind, script, readinessProbe=probe)
@@ -151,13 +151,13 @@ def _failing_liveness(place: PodPlace, kind: str) -> JsonObject:
 
 def _late_startup(place: PodPlace, kind: str) -> JsonObject:
     port = _STARTUP_PORTS[kind]
-    probe_handler = _probe_handler(kind, port)
+    probe_handler, delay = _probe_handler(kind, port), _SLOW_START_SECONDS * place.slowdown
     return container(
         place,
         f"start-{kind}",
-        until_terminated(f"sleep {_SLOW_START_SECONDS}; {_pass_probe(kind, port)}", status=SIGTERM_EXIT_CODE),
+        until_terminated(f"sleep {delay}; {_pass_probe(kind, port)}", status=SIGTERM_EXIT_CODE),
         startupProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": scaled_int(60)},
-        # This probe would kill the container within a second if the startup probe did not delay it.
+        # This probe would kill the container at its first try if the startup probe did not delay it.
         livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1},
     )
 

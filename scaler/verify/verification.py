@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import ScalerError
 from scaler.gateways.kube import ForbiddenError, WebhookError, nodes, resources
 from scaler.gateways.parallel import Threads, run_each
-from scaler.gateways.timeouts import limit_text, scaled
+from scaler.gateways.timeouts import factor, limit_text, scaled
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
@@ -28,6 +28,9 @@ if TYPE_CHECKING:
     from scaler.verify.namespace import ScratchNamespace
 
 START_SECONDS = 60.0
+_BATCH_SECONDS = 180.0
+# Longer intervals would only delay the checks.
+_MAX_SLOWDOWN = 10
 NO_PEER = "no pod starts on any other node to test the network with"
 _NOT_TRIED = "not tried: no pod runs"
 # The number of threads for the checks of one node: enough for all of them.
@@ -54,7 +57,7 @@ class Verification:
         chosen: Sequence[Check],
         *,
         image: str,
-        seconds: float = 180.0,
+        seconds: float = _BATCH_SECONDS,
         all_peers: bool = False,
         quick: bool = False,
     ) -> None:
@@ -87,7 +90,7 @@ class Verification:
         """Create the namespace and the shared objects."""
         hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._requested_checks)
         self._namespace.open(holder if self._namespace.temporary else "", privileged=hosts)
-        self._admission = Admission(self._namespace, self._image)
+        self._admission = Admission(self._namespace, self._image, _slowdown(self._seconds))
         place = self._admission.place()
         # PreferDualStack gives the Service two ClusterIPs in a dual-stack cluster, and is also valid with a single
         # stack.
@@ -107,7 +110,7 @@ class Verification:
                 self._refused_services[name] = why
         if self._admission.quotas and not self._quick:
             # Read the quotas again, since the shared objects now use some of them.
-            self._admission = Admission(self._namespace, self._image)
+            self._admission = Admission(self._namespace, self._image, _slowdown(self._seconds))
 
     def start(self, names: Sequence[str], peers: Sequence[str], *, every_peer: bool = False) -> dict[str, Peer]:
         """Create the missing test objects on the nodes ``names`` and ``peers``, and wait for the main pods.
@@ -424,6 +427,14 @@ def reasons(result: NodeResult) -> str:
     for each in result.failed:
         checks_of.setdefault(each.reason, []).append(each.check)
     return "; ".join(f"{', '.join(names)}: {why}" for why, names in checks_of.items() if why != _NOT_TRIED)
+
+
+def _slowdown(seconds: float) -> int:
+    """Return by how much the test pods run exec probes and loops less often; at full rate, they saturate a slow node.
+
+    The checks then take longer, so a batch with a timeout of ``seconds`` needs the time for it.
+    """
+    return max(1, int(min(factor(), seconds / _BATCH_SECONDS, _MAX_SLOWDOWN)))
 
 
 def _parts_of(check: Check) -> set[str]:

@@ -1,5 +1,8 @@
 from __future__ import annotations
 
+import re
+from typing import TYPE_CHECKING
+
 import pytest
 
 from scaler.gateways.timeouts import Exact, set_factor
@@ -10,6 +13,9 @@ from scaler.verify.parts import SIGTERM_EXIT_CODE, terminated_by_kubelet
 from scaler.verify.verification import Verification
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
+
+if TYPE_CHECKING:
+    from scaler.verify.manifests import JsonObject
 
 WAITS = ApiCheck("waits", "pod", lambda context: "" if context.until(lambda: False, 40) else "nothing happened")
 
@@ -29,6 +35,33 @@ def test_waits_are_scaled_up_to_the_users_own_timeout(*, starts: bool, seconds: 
     (result,) = verification.verify(["n1"], [], lambda _: None)
     assert f"{limit} s (timeout_factor=10)" in result.failed[0].reason
     assert clock.monotonic() == pytest.approx(limit, abs=2)
+
+
+def processes_per_second(factor: int, seconds: float) -> float:
+    """Return how many processes the exec probes and the polling loops of the test pods start on one node."""
+    set_factor(factor)
+    clock = FakeClock()
+    kube = FakeKube(clock)
+    kube.add_node("n1")
+    probes = ApiCheck("probes", "pod", lambda _: "", needs=("ready", "probed"))
+    where = ScratchNamespace(kube, clock, "r", VerifyPods())
+    verification = Verification(where, ClusterFeatures(), [probes], image="busybox", seconds=seconds)
+    verification.begin("")
+    pods: list[JsonObject] = []
+    verification.verify(["n1"], [], lambda _: pods.extend(kube.of("Pod").values()))
+    periods: list[float] = []
+    for container in (each for pod in pods for each in pod["spec"]["containers"]):
+        periods += [probe["periodSeconds"] for key, probe in container.items() if "Probe" in key and "exec" in probe]
+        periods += map(float, re.findall(r"do sleep ([\d.]+); done", container["command"][-1]))
+    return sum(1 / each for each in periods)
+
+
+@pytest.mark.parametrize(
+    ("factor", "seconds", "slowdown"),
+    [(10, 180, 10), (100, 180, 10), (10, Exact(360), 2), (10, Exact(90), 1), (1, Exact(1800), 1)],
+)
+def test_the_test_pods_start_fewer_processes_on_a_slow_node(factor: int, seconds: float, slowdown: int) -> None:
+    assert 0 < processes_per_second(factor, seconds) == pytest.approx(processes_per_second(1, 180) / slowdown)
 
 
 def test_a_restart_counts_after_the_previous_container_is_garbage_collected() -> None:
