@@ -113,7 +113,7 @@ def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, *
     for probe in {"startupProbe", "readinessProbe", "livenessProbe"} & more.keys():
         # The kubelet's default of 1 s is too short for an exec probe through Docker on a busy host.
         result[probe] = {"timeoutSeconds": scaled_int(5), **result[probe]}
-        if "exec" in result[probe]:
+        if "exec" in more[probe]:
             result[probe]["periodSeconds"] *= place.slowdown
     if _TMP in script:
         result["volumeMounts"] = [*result.get("volumeMounts", ()), {"name": f"tmp-{name}", "mountPath": _TMP}]

@@ -1,21 +1,18 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.gateways.timeouts import Exact, set_factor
 from scaler.model.verify_pods import VerifyPods
 from scaler.verify.checks import ApiCheck, ClusterFeatures
+from scaler.verify.manifests import JsonObject, PodPlace, container, server_probes
 from scaler.verify.namespace import ScratchNamespace
 from scaler.verify.parts import SIGTERM_EXIT_CODE, terminated_by_kubelet
 from scaler.verify.verification import Verification
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
-
-if TYPE_CHECKING:
-    from scaler.verify.manifests import JsonObject
 
 WAITS = ApiCheck("waits", "pod", lambda context: "" if context.until(lambda: False, 40) else "nothing happened")
 
@@ -50,9 +47,9 @@ def processes_per_second(factor: int, seconds: float) -> float:
     pods: list[JsonObject] = []
     verification.verify(["n1"], [], lambda _: pods.extend(kube.of("Pod").values()))
     periods: list[float] = []
-    for container in (each for pod in pods for each in pod["spec"]["containers"]):
-        periods += [probe["periodSeconds"] for key, probe in container.items() if "Probe" in key and "exec" in probe]
-        periods += map(float, re.findall(r"do sleep ([\d.]+); done", container["command"][-1]))
+    for one in (each for pod in pods for each in pod["spec"]["containers"]):
+        periods += [probe["periodSeconds"] for key, probe in one.items() if "Probe" in key and "exec" in probe]
+        periods += map(float, re.findall(r"do sleep ([\d.]+); done", one["command"][-1]))
     return sum(1 / each for each in periods)
 
 
@@ -62,6 +59,12 @@ def processes_per_second(factor: int, seconds: float) -> float:
 )
 def test_the_test_pods_start_fewer_processes_on_a_slow_node(factor: int, seconds: float, slowdown: int) -> None:
     assert 0 < processes_per_second(factor, seconds) == pytest.approx(processes_per_second(1, 180) / slowdown)
+
+
+def test_an_exec_probe_from_the_inventory_keeps_its_period() -> None:
+    site = VerifyPods(container={"livenessProbe": {"exec": {"command": ["true"]}}})
+    place = PodPlace("verify", "n1", 0, "busybox", site=site, slowdown=10)
+    assert "periodSeconds" not in container(place, "main", "true", **server_probes())["livenessProbe"]
 
 
 def test_a_restart_counts_after_the_previous_container_is_garbage_collected() -> None:
