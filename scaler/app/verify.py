@@ -30,7 +30,7 @@ from scaler.verify import checks
 from scaler.verify import facts as verification_facts
 from scaler.verify.namespace import HOLDER_ANNOTATION, ScratchNamespace
 from scaler.verify.peers import PEERS, Peers, choose_peers
-from scaler.verify.verification import NO_PEER, Verification, reasons
+from scaler.verify.verification import BATCH_SECONDS, NO_PEER, Verification, reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -59,7 +59,7 @@ class Wanted(NamedTuple):
     skip: Sequence[str] = ()
     peers: Sequence[str] = ()
     outside: Sequence[str] = ()
-    seconds: float = 180.0
+    seconds: float = BATCH_SECONDS
 
 
 class NamespaceHolder(Value):

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from scaler.verify.namespace import ScratchNamespace
 
 START_SECONDS = 60.0
-_BATCH_SECONDS = 180.0
+BATCH_SECONDS = 180.0
 # Longer intervals would only delay the checks.
 _MAX_SLOWDOWN = 10
 NO_PEER = "no pod starts on any other node to test the network with"
@@ -57,7 +57,7 @@ class Verification:
         chosen: Sequence[Check],
         *,
         image: str,
-        seconds: float = _BATCH_SECONDS,
+        seconds: float = BATCH_SECONDS,
         all_peers: bool = False,
         quick: bool = False,
     ) -> None:
@@ -434,7 +434,7 @@ def _slowdown(seconds: float) -> int:
 
     The checks then take longer, so a batch with a timeout of ``seconds`` needs the time for it.
     """
-    return max(1, int(min(factor(), seconds / _BATCH_SECONDS, _MAX_SLOWDOWN)))
+    return max(1, int(min(factor(), seconds / BATCH_SECONDS, _MAX_SLOWDOWN)))
 
 
 def _parts_of(check: Check) -> set[str]:
