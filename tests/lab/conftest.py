@@ -139,7 +139,7 @@ class Cluster:
         there = set(self.nodes()) - {master.name for master in read_cluster(self.where.name).masters}
         # A test that was cut short may leave a Node whose host is empty.
         for name in [name for name in there if not self._has_kubelet(name)]:
-            self.kubectl("delete", "node", name)
+            self.delete_node(name)
             there.remove(name)
         if there - set(names):
             code, envelope = self.change("remove-node", *sorted(there - set(names)), *leaving)
@@ -148,15 +148,20 @@ class Cluster:
             code, envelope = self.add(*sorted(set(names) - there))
             assert code == 0, envelope
 
+    def delete_node(self, name: str) -> None:
+        """Delete the Node of an empty host with its DNS pods, which Kubernetes would collect only after a minute."""
+        self.kubectl("delete", "node", name)
+        self.kubectl("-n", "kube-system", "delete", "pods", f"--field-selector=spec.nodeName={name}", "--force")
+
     def _has_kubelet(self, name: str) -> bool:
         return self.hosts[name].exec(["test", "-e", "/usr/local/bin/kubelet"], check=False).status == 0
 
     def kubectl(self, *argv: str, stdin: str = "") -> str:
         """Run the cluster's kubectl, without scaler before it: tests wait by it, and scaler takes ten times as long."""
-        return run([*self._kubectl, *argv], stdin=stdin, env=WITHOUT_PROXY).out
+        return run([*self.kubectl_command, *argv], stdin=stdin, env=WITHOUT_PROXY).out
 
     @cached_property
-    def _kubectl(self) -> tuple[str, ...]:
+    def kubectl_command(self) -> tuple[str, str]:
         known = read_cluster(self.where.name)
         return str(kubectl_of(known)), f"--kubeconfig={known.settings.admin_kubeconfig}"
 
@@ -196,7 +201,7 @@ class Cluster:
         # Last, since a kubelet that is just starting registers its Node.
         for name in self.nodes():
             if name != "m1":
-                self.kubectl("delete", "node", name)
+                self.delete_node(name)
         for name in self.kubectl("-n", "kube-system", "get", "configmaps", "-o", "name").split():
             if name.startswith("configmap/scaler-standby-"):
                 self.kubectl("-n", "kube-system", "delete", name)

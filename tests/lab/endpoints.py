@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "endpoint"
 MASTERS, WORKERS = ("m1", "m2", "m3"), ("n1", "n2")
-WITHOUT_BALANCER = ("--masters", "3", "--loadbalancers", "0", "--workers", "3")
+WITHOUT_BALANCER = ("--masters", "3", "--loadbalancers", "0", "--workers", "4")
 # A DaemonSet that reads its kubeconfig once from a ConfigMap, like the kube-proxy of kubeadm.
 AGENT = "proxy-agent"
 
@@ -78,10 +78,10 @@ class MovingCluster:
         return result["data"]
 
     def kubectl(self, *argv: str, stdin: str = "") -> str:
-        return run([*self._kubectl, *argv], stdin=stdin, timeout=200, env=WITHOUT_PROXY).out
+        return run([*self.kubectl_command, *argv], stdin=stdin, timeout=200, env=WITHOUT_PROXY).out
 
     @cached_property
-    def _kubectl(self) -> tuple[str, str]:
+    def kubectl_command(self) -> tuple[str, str]:
         return str(kubectl_of(read_cluster(str(self.inventory)))), f"--kubeconfig={self.inventory}/admin.kubeconfig"
 
     def files(self, *names: str) -> Files:
@@ -178,7 +178,7 @@ def manifest(kind: str, namespace: str, name: str, **fields: object) -> dict[str
 
 @contextmanager
 def own_cluster(state: Path) -> Iterator[MovingCluster]:
-    """Create a cluster of m1, n1 and n2; m2, m3 and n3 are on standby."""
+    """Create a cluster of m1, n1 and n2; m2, m3, n3 and n4 are on standby."""
     with running_cluster(NAME, state, keep=keep_labs(), up=WITHOUT_BALANCER) as cluster:
         found = MovingCluster(cluster.where, cluster.where.inventory, cluster.environment)
         found.does("add-node", *WORKERS, "--yes")

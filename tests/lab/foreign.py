@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler.app.session import kubectl_of, read_cluster
 from scaler.gateways.local.process import Completed, run
 from scaler.lab import images, lab
 from scaler.lab.layout import Lab
@@ -78,6 +79,11 @@ class Foreign(NamedTuple):
         done = self.scaler("kubectl", "--cluster", "prod", "--", *argv)
         assert done.status == 0, done.err
         return done.out
+
+    @property
+    def kubectl_command(self) -> tuple[str, str]:
+        inventory = self.home / "prod"
+        return str(kubectl_of(read_cluster(str(inventory)))), f"--kubeconfig={inventory}/admin.kubeconfig"
 
     def start_pod_and_resolve(self, node: str) -> list[str]:
         """Start a pod with the name of its node, and resolve a Service's name in it; return the pod's addresses."""

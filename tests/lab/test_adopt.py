@@ -12,6 +12,7 @@ import yaml
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from tests.lab.foreign import NAME, Foreign, adopted, changed
+from tests.lab.judge import assert_cluster_works
 from tests.lab.writing import SELDOM, writing
 from tests.released.shape import assert_keeps
 
@@ -175,6 +176,7 @@ def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign
     assert cluster.start_pod_and_resolve("n1")
     entries = cluster.does("add-node", "n4", "--plan")["plan"]["entries"]
     assert names("\n".join(entries["hosts"])) == {"scaler.local", "m2", "n1", "n3", "n4"}
+    assert_cluster_works(cluster)
 
 
 def add_the_second_master(cluster: Foreign) -> None:

@@ -23,6 +23,7 @@ from scaler.lab.tools import wait_until
 from scaler.model.state import STARTUP_TAINT, Node
 from tests.fakes.autoscaler import Client, channel
 from tests.lab.conftest import SCALER, WORKERS
+from tests.lab.judge import assert_cluster_works
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -222,6 +223,7 @@ def test_a_machine_that_is_deleted_waits_on_standby_again(driven: Driven) -> Non
     assert (driven.group("workers"), first in driven.group("standby")) == ([second], True)
     assert set(driven.cluster.nodes()) == {"m1", second}
     assert 'scaler_autoscaler_group_ready{group="web"} 1.0\n' in driven.page("/metrics")[1]
+    assert_cluster_works(driven.cluster)
 
 
 def test_the_server_stops_cleanly_on_a_signal(driven: Driven) -> None:

@@ -14,6 +14,7 @@ import pytest
 from scaler.gateways.local.process import run
 from scaler.lab.tools import within
 from tests.lab.conftest import NAME
+from tests.lab.judge import assert_cluster_works
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -177,6 +178,7 @@ def test_a_node_that_fails_the_smoke_tests_is_rolled_back(cluster: Cluster) -> N
     assert "cni0" not in links
     assert "veth" not in links
     assert "KUBE-" not in cluster.hosts["n2"].exec(["iptables-save"]).out
+    assert_cluster_works(cluster)
 
 
 @pytest.mark.long
@@ -258,6 +260,7 @@ def test_a_killed_run_is_resumed_from_its_journal(cluster: Cluster) -> None:
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
     assert not is_cordoned(cluster, "n1")
     assert "n1:" in cluster.inventory.read_text().split("standby:")[0]
+    assert_cluster_works(cluster)
 
 
 @pytest.mark.long

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
+from tests.lab.judge import assert_cluster_works
+
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
@@ -37,3 +39,4 @@ def test_a_job_scales_the_cluster_and_its_guard_refuses_more(cluster: Cluster) -
         assert (code, [each["job"] for each in envelope["records"]]) == (0, ["more", "grow"]), envelope
     finally:
         jobs.unlink()
+    assert_cluster_works(cluster)

@@ -18,6 +18,7 @@ from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import CertificateSubject, new_key, request
 from tests.lab.conftest import NAME
+from tests.lab.judge import assert_cluster_works
 from tests.lab.routes import STATIC, right
 from tests.pythons import OLDEST_PYTHON
 
@@ -231,3 +232,7 @@ def _by_hand(cluster: Cluster, host: str, *more: str) -> str:
 def test_a_worker_has_joined_with_the_oldest_python_at_hand(joined: Joined) -> None:
     assert f" {OLDEST_PYTHON}." in joined.cluster.hosts["n2"].exec(["python3", "-V"]).out
     assert "n2" in joined.envelope["data"]["added"]
+
+
+def test_applications_work_on_them(joined: Joined) -> None:
+    assert_cluster_works(joined.cluster)

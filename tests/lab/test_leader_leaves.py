@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.lab.judge import assert_cluster_works
 from tests.lab.masters import Masters, equal, lead, voters
 from tests.lab.writing import writing
 
@@ -27,3 +28,4 @@ def test_it_leaves_and_every_write_is_answered_within_a_second(fronted: Cluster)
     assert equal(envelope), envelope["data"]["measures"]["sets"]
     assert set(fronted.nodes()) == {"m1"}
     assert fronted.processes("m2") == {}
+    assert_cluster_works(fronted)

@@ -10,6 +10,7 @@ import pytest
 
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import running_cluster
+from tests.lab.judge import assert_cluster_works
 from tests.lab.test_workloads import MARK, budget, create, deployment, manifest, places
 from tests.lab.writing import FULL, writing
 
@@ -93,6 +94,7 @@ def test_a_worker_runs_a_command_and_reboots_if_its_system_asks(cluster: Cluster
     assert (code, result["data"]["rebooted"], boots(cluster, "n1"), cordoned(cluster)) == (0, ["n1"], 1, []), result
     assert host.exec(["sh", "-c", "cat /var/log/scaler-reboot.log; rm /var/log/scaler-reboot.log"]).out == "it's 0\n"
     assert cluster.change("reboot", "--all", "--if-required")[1]["data"]["changed"] is False
+    assert_cluster_works(cluster)
 
 
 @pytest.mark.long

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.lab.judge import assert_cluster_works
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -31,6 +32,7 @@ def test_a_master_and_a_worker_serve_new_certificates_and_keep_etcd_and_their_ru
     assert (served() & certificates, processes()) == (set(), running)
     status = cluster.scaler("status", "--cluster", cluster.where.name, "--wait", "2m")
     assert status.status == 0, status.out + status.err
+    assert_cluster_works(cluster)
 
 
 @pytest.mark.long

@@ -15,6 +15,7 @@ from scaler.gateways.kube import resources
 from scaler.lab.tools import within
 from tests.lab import restores
 from tests.lab.endpoints import manifest
+from tests.lab.judge import assert_cluster_works
 from tests.lab.masters import ETCDCTL
 from tests.lab.writing import FULL, writing
 from tests.messages import naming
@@ -75,6 +76,7 @@ def test_no_client_uses_the_lost_masters_when_they_return(cluster: MovingCluster
         assert cluster.kubectl("get", "configmap", "after-the-restore", "--output=name")
     (service,) = cluster.kube.get(resources.ENDPOINTS, ["kubernetes"], namespace="default")
     assert [each["ip"] for each in service["subsets"][0]["addresses"]] == [str(cluster.hosts["m3"].address)]
+    assert_cluster_works(cluster)
 
 
 def keepalived_log(cluster: MovingCluster, name: str) -> str:

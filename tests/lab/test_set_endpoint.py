@@ -19,6 +19,7 @@ from scaler.lab.layouts import LabLayout
 from tests.lab import foreign
 from tests.lab.conftest import SCALER, create_hosts, keep_labs
 from tests.lab.endpoints import AGENT, MASTERS, NAME, WITHOUT_BALANCER, WORKERS, MovingCluster, own_cluster
+from tests.lab.judge import assert_cluster_works
 from tests.lab.masters import differences, equal
 from tests.lab.test_released_runs import extract, start
 from tests.lab.writing import SELDOM, writing
@@ -189,10 +190,13 @@ def test_the_cluster_works_and_grows_after_the_first_master_loses_power(cluster:
     assert {name: cluster.readiness(name) for name in nodes} == ready
 
 
-def test_the_lost_master_is_removed_and_no_pod_has_restarted(cluster: MovingCluster, before: Before) -> None:
+def test_the_lost_master_is_removed_and_no_pod_has_restarted(cluster: MovingCluster, before: Before, kind: str) -> None:
     assert cluster.does("remove-master", "m1", "--dead", "--allow-even", "--yes")["removed"] == ["m1"]
     status = cluster.does("status", "--wait=2m")
     assert [each["healthy"] for each in status["etcd"]["members"]] == [True, True]
     assert [cluster.readiness(name)[0] for name in ("m1", *WORKERS, "n3")] == ["", "True", "True", "True"]
     assert {name: each for name, each in cluster.containers().items() if name in before.containers} == before.containers
     must_match_inventory(cluster)
+    # The bridge of the other layouts does not masquerade, nor does the release.
+    if kind == "own":
+        assert_cluster_works(cluster)

@@ -22,6 +22,7 @@ from scaler.gateways.local.process import run
 from scaler.lab.images import BUSYBOX_TAG
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import WORKERS
+from tests.lab.judge import assert_cluster_works
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -256,6 +257,7 @@ def test_machines_join_and_leave_and_no_request_fails(pool: Pool) -> None:
     # Those that came and went had their part in it.
     assert len(answers.answered) >= 4, answers
     assert sum(answers.answered.values()) > 100
+    assert_cluster_works(pool.cluster)
 
 
 @pytest.mark.long

@@ -15,6 +15,7 @@ from scaler.lab.components import store
 from scaler.lab.components.versions import choose, table
 from scaler.model.versions import parts, release
 from tests.lab.conftest import create_hosts
+from tests.lab.judge import assert_cluster_works
 from tests.lab.masters import equal, etcdctl
 from tests.lab.test_reboot import MASTERS, cordoned, is_ready, under_requests
 from tests.lab.test_released_runs import extract, start, unfinished
@@ -80,6 +81,7 @@ def test_components_with_an_older_patch_are_upgraded_while_pods_keep_running(clu
     finally:
         for host in ("m1", "n1"):
             cluster.hosts[host].exec(["rm", "-rf", "/var/lib/scaler/saved"])
+    assert_cluster_works(cluster)
 
 
 @contextmanager
