@@ -7,7 +7,12 @@ scaler=$1
 lab=$2
 
 step() {
-    printf '\n$ scaler %s\n' "$*"
+    local word line=
+    for word; do
+        [[ $word != *' '* ]] || word="'$word'"
+        line+=" $word"
+    done
+    printf '\n$ scaler%s\n' "$line"
     "$scaler" "$@"
 }
 
@@ -21,6 +26,10 @@ printf '\nA Deployment, spread over the new workers:\n'
 "$scaler" kubectl --cluster "$lab" -- apply -f "$(dirname "$0")/demo.yaml"
 "$scaler" kubectl --cluster "$lab" -- rollout status deployment/hello --timeout=60s
 step kubectl --cluster "$lab" -- get pods -o wide
+
+printf '\nA pod reaches a host outside the cluster, the SSH server of n3:\n'
+outside=$("$scaler" lab ssh n3 --name "$lab" -- hostname -I)
+step kubectl --cluster "$lab" -- exec deployment/hello -- sh -c "echo | timeout 10 nc ${outside%% *} 22 | grep ^SSH-"
 
 printf '\nFrom one master to three, as one change:\n'
 step add-master m2 m3 --cluster "$lab" --yes

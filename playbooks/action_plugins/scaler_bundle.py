@@ -4,6 +4,7 @@ Round trips: one where nothing big is missing or it was sent ahead, three otherw
 a short one to say that the result has arrived. A play with the ``scaler_operation`` of one whose connection was lost
 gets that one's result. Files that were changed by hand cost one more: the host reports them, and what becomes of each
 is decided here. So does a play without ``scaler_profile``, if a file has ``legacy``: its other values in that profile.
+So does each variable of ``node_features`` that is not set.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from uuid import uuid4
 
 from ansible import constants
 from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
+from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 from jinja2 import UndefinedError
 
@@ -29,7 +31,7 @@ from scaler.gateways.ansible.payload import SENT_AHEAD, pack, wait_until_sent
 from scaler.gateways.ansible.templates import environment, variables_of
 from scaler.gateways.inventory.variables import types
 from scaler.gateways.local.store import read_manifest
-from scaler.model import edited_files, profiles, role_values
+from scaler.model import edited_files, node_features, profiles, role_values
 
 _KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"
@@ -53,6 +55,9 @@ class ActionModule(HostModule):
             wanted = [entry for entry in wanted if "binary" in entry]
         if any("legacy" in entry for entry in wanted):
             variables = {**variables, profiles.VARIABLE: self._profile(variables)}
+        rendered = {entry.get("dest") for entry in wanted if "template" in entry}
+        features = [name for name, path in node_features.FILES.items() if path in rendered]
+        variables = {**variables, **{name: self._has_feature(name, variables) for name in features}}
         args["files"] = [self._file(entry, variables, store, digests, blobs) for entry in wanted]
         if args.pop("sent_ahead", False):
             args["sent"] = SENT_AHEAD
@@ -90,6 +95,14 @@ class ActionModule(HostModule):
         if profile not in {profiles.CIS, profiles.LEGACY}:
             raise AnsibleActionFail(f"{profiles.VARIABLE} is neither {profiles.CIS} nor {profiles.LEGACY}")
         return profile
+
+    def _has_feature(self, name: str, variables: dict[str, Any]) -> bool:
+        """Return the value that scaler or the operator gave, or else the host's own; a new host gets the feature."""
+        given = self._templar.template(variables.get(name))
+        if given is not None:
+            return bool(boolean(given))
+        script = 'echo; if [ ! -e "$1" ] || grep -qxF "$2" "$1"; then echo on; else echo off; fi'
+        return self._shell(script, node_features.FILES[name], node_features.mark(name)).split()[-1] == "on"
 
     def _decide(self, files: list[dict[str, Any]], edits: list[dict[str, Any]], variables: dict[str, Any]) -> list[str]:
         """Set the ``edit`` of each file that was changed by hand; return notices, or fail if one cannot be kept."""

@@ -13,7 +13,7 @@ from scaler.errors import GuardError, ScalerError
 from scaler.facts import running
 from scaler.gateways.parallel import Threads
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.model import profiles
+from scaler.model import node_features, profiles
 from scaler.model import proxy as proxies
 from scaler.model.network import Network
 from scaler.model.proxy import ExistingProxy
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.app.session import Session
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
     from scaler.model.state import ClusterState
 
 # Number of masters that are queried in parallel, and then of workers; one response is enough.
@@ -33,11 +33,16 @@ SECONDS = 12.0
 
 
 class NetworkSnapshot(NamedTuple):
-    """Hold the state of the pod network and of kube-proxy in the running cluster, and the profile of its nodes."""
+    """Hold the state of the pod network and of kube-proxy in the running cluster, and how its nodes are set up.
+
+    ``features`` are those of ``node_features`` that the nodes have; ``unknown_features`` could not be read.
+    """
 
     network: Network = Network()
     proxy: ExistingProxy = ExistingProxy()
     profile: str = ""
+    features: tuple[str, ...] = ()
+    unknown_features: tuple[str, ...] = ()
 
     @property
     def existing_nodes(self) -> plan.ExistingNodes:
@@ -46,6 +51,7 @@ class NetworkSnapshot(NamedTuple):
             "kube_proxy_mode": self.proxy.mode,
             "kube_proxy_ipvs_scheduler": self.proxy.scheduler,
             profiles.VARIABLE: self.profile,
+            **dict.fromkeys(self.features, "true"),
         }
         return plan.ExistingNodes(
             inherited_variables={k: v for k, v in inherited.items() if v}, needs_join_step=self.network.needs_join_step
@@ -56,14 +62,20 @@ class NetworkSnapshot(NamedTuple):
         """Return the warnings about the network."""
         host = self.proxy.host
         fails = f"kube-proxy.service fails on {host}; for the reason run there: journalctl -u kube-proxy.service -n 20"
-        return (*self.network.warnings, *([fails] if self.proxy.fails else []))
+        warnings = [*self.network.warnings, *([fails] if self.proxy.fails else [])]
+        if names := " and ".join(self.unknown_features):
+            warnings.append(
+                f"no running node could be read, so the new node gets false for {names}; "
+                f"to choose, set {names} in the inventory"
+            )
+        return tuple(warnings)
 
 
 def inspect(
     session: Session, state: ClusterState, *, without: Collection[str] = (), lost: Sequence[Host] = ()
 ) -> NetworkSnapshot:
     """Read the network from its own API, and the kube-proxy mode from Ready nodes, except those in ``without``."""
-    kubelets: list[Sequence[str]] = []
+    kubelets: list[running.Running] = []
     with Threads(1) as pool:
         pending = pool.submit(_read_proxy, session, state, without, kubelets)
         found = cni.driver_for(session.cluster.settings.cni).examine(clients(session), network(session, lost))
@@ -71,14 +83,35 @@ def inspect(
     if not proxy.mode and found.replaces_proxy and not session.cluster.settings.kube_proxy_mode:
         # No node reported a mode, but the configuration of the network shows that it replaces kube-proxy.
         proxy = proxy.model_copy(update={"mode": "none"})
-    return NetworkSnapshot(found, proxy, profiles.of_commands("kubelet", kubelets) if kubelets else "")
+    if kubelets:
+        return _like_nodes(NetworkSnapshot(found, proxy), kubelets)
+    return NetworkSnapshot(
+        found, proxy, unknown_features=_unset_features(session.cluster.settings) if proxy.why else ()
+    )
 
 
 def inspect_workers(session: Session) -> NetworkSnapshot:
-    """Read the kube-proxy mode and the profile from the first workers, without the API."""
-    kubelets: list[Sequence[str]] = []
+    """Read the kube-proxy mode, the profile and the features from the first workers, without the API."""
+    kubelets: list[running.Running] = []
     proxy = _first_mode(session, session.cluster.working()[:_AT_ONCE], {}, [], kubelets) or ExistingProxy()
-    return NetworkSnapshot(proxy=proxy, profile=profiles.of_commands("kubelet", kubelets) if kubelets else profiles.CIS)
+    if kubelets:
+        return _like_nodes(NetworkSnapshot(proxy=proxy), kubelets)
+    return NetworkSnapshot(proxy=proxy, profile=profiles.CIS, features=tuple(node_features.FILES))
+
+
+def _like_nodes(snapshot: NetworkSnapshot, nodes: Sequence[running.Running]) -> NetworkSnapshot:
+    """Return ``snapshot`` with the profile and the features that all ``nodes`` have."""
+    profile = profiles.of_commands("kubelet", (node.components["kubelet"] for node in nodes))
+    features = [name for name in node_features.FILES if all(node.features.get(name) for node in nodes)]
+    return snapshot._replace(profile=profile, features=tuple(features))
+
+
+def _unset_features(settings: Settings) -> tuple[str, ...]:
+    """Return the features that a new node has to take from the running nodes."""
+    if settings.adopted:
+        return ()
+    names = node_features.FILES if settings.cni == "routed" else [node_features.RESERVE]
+    return tuple(name for name in names if getattr(settings, name) is None)
 
 
 def network(session: Session, lost: Sequence[Host] = ()) -> Network:
@@ -104,11 +137,11 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost:
 
 
 def _read_proxy(
-    session: Session, state: ClusterState, without: Collection[str], kubelets: list[Sequence[str]]
+    session: Session, state: ClusterState, without: Collection[str], kubelets: list[running.Running]
 ) -> ExistingProxy:
     """Return the kube-proxy mode that a Ready master reports, or if none does, a Ready worker.
 
-    Masters are queried first, since among many workers one may be down. ``kubelets`` receives the command of each.
+    Masters are queried first, since among many workers one may be down. ``kubelets`` receives the state of each.
     """
     problems: dict[str, str] = {}
     without_proxy: list[str] = []
@@ -127,7 +160,7 @@ def _first_mode(
     hosts: Sequence[Host],
     problems: dict[str, str],
     without_proxy: list[str],
-    kubelets: list[Sequence[str]],
+    kubelets: list[running.Running],
 ) -> ExistingProxy | None:
     """Return the first mode that a host reports; record the other hosts in ``without_proxy`` or ``problems``."""
     problems |= {host.name: f"{host.name}: no answer in {limit_text(SECONDS)}" for host in hosts}
@@ -141,7 +174,7 @@ def _first_mode(
                 problems[name] = e.message
                 continue
             if "kubelet" in host_state.components:
-                kubelets.append(host_state.components["kubelet"])
+                kubelets.append(host_state)
             if "kube-proxy" not in host_state.components and host_state.proxy_mode and not host_state.proxy_fails:
                 return ExistingProxy(mode="none", host=name, in_pods=True)
             if host_state.proxy_mode:

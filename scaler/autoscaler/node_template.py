@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.autoscaler.model import SCHEME
+from scaler.model import reservations
 from scaler.model.base import Value
 from scaler.model.machine_pools import PoolTaint
+from scaler.model.resources import amount, quantity
 
 if TYPE_CHECKING:
     from scaler.autoscaler.model import GroupSnapshot
@@ -38,10 +40,16 @@ def template(snapshot: GroupSnapshot, group: str) -> Template | None:
     cluster = snapshot.cluster
     pool, settings = cluster.settings.pools[group], cluster.settings
     hosts = (*cluster.waiting(group), *cluster.working(group))
-    declared = pool.resources | {name: size for name, size in (("cpu", pool.cpu), ("memory", pool.memory)) if size}
+    machine = {name: size for name, size in (("cpu", pool.cpu), ("memory", pool.memory)) if size}
+    declared = pool.resources | machine
     capacity, allocatable = ({"pods": PODS, **each, **declared} for each in _measured(snapshot, cluster.working(group)))
     if not {"cpu", "memory"} <= set(allocatable):
         return None
+    if hosts and _reserves(snapshot):
+        config = cluster.variables_of(hosts[0]).get("kubelet_config")
+        reserved = reservations.total(config, reservations.defaults(master=False))
+        for resource, size in machine.items():
+            allocatable[resource] = quantity(resource, max(0, amount(size) - reserved[resource]))
     name = f"{group}-template"
     # Only labels that all hosts have are certain for a new one. A failure domain, for example, may be another one.
     carried = [set(cluster.carried_by(host).labels.items()) for host in hosts] or [set(pool.labels.items())]
@@ -63,6 +71,19 @@ def template(snapshot: GroupSnapshot, group: str) -> Template | None:
         kubernetes_version=settings.kubernetes_version,
         arch=arch,
     )
+
+
+def _reserves(snapshot: GroupSnapshot) -> bool:
+    """Return whether new nodes get scaler's reservations: as the inventory says, or else as the masters have them."""
+    cluster = snapshot.cluster
+    if cluster.settings.reserve_resources is not None or cluster.settings.adopted:
+        return bool(cluster.settings.reserve_resources)
+    for master in cluster.masters:
+        if node := snapshot.node(master.name):
+            reserved = amount(node.status.capacity.get("cpu", "")) - amount(node.status.allocatable.get("cpu", ""))
+            if reserved > reservations.total(master.variables.get("kubelet_config"), {})["cpu"]:
+                return True
+    return False
 
 
 def _measured(snapshot: GroupSnapshot, working: tuple[Host, ...]) -> tuple[dict[str, str], dict[str, str]]:

@@ -12,6 +12,7 @@ from scaler.gateways.parallel import run_each
 from scaler.model.cloud_status import CloudStatus, PoolSnapshot
 from scaler.model.status import Unknown
 from scaler.plan.health import Problem
+from scaler.verify import dns_placement
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -36,6 +37,8 @@ def problems(status: CloudStatus) -> tuple[Problem, ...]:
         for run in status.runs
         if not run.running
     ]
+    if dns := status.dns_on_one_node:
+        found.append(Problem(message=dns.message, next=dns.next, warning=True))
     return tuple(sorted(found, key=lambda problem: problem.warning))
 
 
@@ -64,10 +67,13 @@ def collect(session: CloudSession) -> CloudStatus:
         "the pools": lambda: session.cloud.pools(),  # noqa: PLW0108 - an error in creating the driver is reported too
         "the nodes": lambda: nodes(session.kube),
         "the API's version": lambda: api_version(session.kube),
+        "DNS": lambda: dns_placement.read(session.kube),
         "the journals": session.download_journals,
         "the lease": lambda: lease.summary(session.kube.get(resources.LEASES, namespace="kube-system")),
     }
     results = run_each(work, lambda what: work[what](), seconds=SECONDS)
+    # This finds only a warning, so a kubeconfig does not need the rights for it.
+    dns = results.pop("DNS")
     answered = {what: None if isinstance(result, ScalerError) else result for what, result in results.items()}
     pools: tuple[Pool, ...] | None = answered["the pools"]  # type: ignore[assignment]
     all_nodes: list[Node] | None = answered["the nodes"]  # type: ignore[assignment]
@@ -83,6 +89,7 @@ def collect(session: CloudSession) -> CloudStatus:
         pools=None if pools is None else tuple(pool_states),
         nodes=None if all_nodes is None else len(all_nodes),
         foreign_nodes=tuple(node.name for node in all_nodes or () if pools is not None and node.name not in in_pools),
+        dns_on_one_node=dns.on_one_node(all_nodes or ()) if isinstance(dns, dns_placement.DnsPlacement) else None,
         runs=history.summaries(session.name),
         lock=lock.inspect(session.name),
         lease=answered["the lease"],

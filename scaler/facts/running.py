@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pydantic import Field, TypeAdapter, field_validator
 
 from scaler.gateways.ssh import host_script
+from scaler.model import node_features
 from scaler.model.base import Value
 from scaler.model.inventory import EtcdClient
 
@@ -70,7 +71,7 @@ class Running(Value):
     if none is set. ``etcd_listens``: a process listens on etcd's client port. ``api_connections``: local and remote
     address of each connection to the API server's port. ``kubeconfigs``: path and server URL, for kubelet and
     kube-proxy. ``proxy_fails``: the unit of kube-proxy has failed or keeps exiting; ``proxy_mode`` then comes from its
-    configuration.
+    configuration. ``features``: whether each of ``node_features`` is on, if the host has its file.
     """
 
     components: dict[str, tuple[str, ...]]
@@ -79,6 +80,7 @@ class Running(Value):
     etcd_listens: bool = True
     api_connections: tuple[tuple[str, str], ...] = ()
     kubeconfigs: dict[str, tuple[str, str]] = Field(default={})
+    features: dict[str, bool] = Field(default={})
     proxy_mode: str = ""
     proxy_fails: bool = False
     proxy_scheduler: str = ""
@@ -99,7 +101,10 @@ class Running(Value):
 def inspect(ssh: Ssh, host: Host, *, etcd: bool, client: EtcdClient | None = None) -> Running:
     """Return the components that run on ``host``; with ``etcd``, also the certificate that its etcd member serves."""
     client = client or EtcdClient()
-    request = {"etcd": [client.address(host), client.certificate, client.key] if etcd else []}
+    request = {
+        "etcd": [client.address(host), client.certificate, client.key] if etcd else [],
+        "marks": {name: [path, node_features.mark(name)] for name, path in node_features.FILES.items()},
+    }
     failed = "its processes could not be read"
     return host_script.read(ssh, host, "running.read", request, Running, failed=failed, timeout=SECONDS)
 

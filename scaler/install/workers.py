@@ -25,7 +25,7 @@ from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
 from scaler.install.transfer import HostFile, from_store
-from scaler.model import profiles, versions
+from scaler.model import node_features, profiles, versions
 from scaler.model.endpoints import first_ipv6
 from scaler.model.node_marks import Marks
 from scaler.model.run_state import RunState, T
@@ -319,9 +319,10 @@ class TemplateNodes(NodeInstaller):
     def __init__(self, plan: Plan) -> None:
         # Variables inherited from the existing nodes; an inventory that contradicts them has already been refused.
         self._inherited_variables = plan.inherited_variables
-        # Default to the legacy profile, except for init: there the playbook chooses, and keeps the profile of a host
-        # that is set up already.
-        self._profile = {} if plan.creates_cluster else {profiles.VARIABLE: profiles.LEGACY}
+        # Default to the legacy profile without features, except for init: there the playbook chooses, and keeps what
+        # a host has that is set up already.
+        oldest = {profiles.VARIABLE: profiles.LEGACY, **dict.fromkeys(node_features.FILES, False)}
+        self._defaults = {} if plan.creates_cluster else oldest
         # Tokens last longer for more hosts, because no CSR is approved before all hosts are installed.
         self._token_minutes = scaled_int(TOKEN_MINUTES + len(plan.hosts) // _HOSTS_PER_MINUTE)
 
@@ -396,8 +397,10 @@ class TemplateNodes(NodeInstaller):
         del batch
         directory = context.secrets(host.name)
         return {
-            **self._profile,
+            **self._defaults,
             **self._inherited_variables,
+            **context.cluster.settings.model_dump(include=set(node_features.FILES), exclude_none=True),
+            "_kubelet_on_master": context.is_master(host),
             "node_name": host.name,
             "node_ip": host.address,
             **_ipv6_variables(context, host),

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from pydantic import Field
+
 from scaler.model.base import Value
 from scaler.model.holder import Holder
 from scaler.model.pools import Pool
-from scaler.model.status import LeaseSnapshot, RunSnapshot, Unknown
+from scaler.model.status import DnsOnOneNode, LeaseSnapshot, RunSnapshot, Unknown
 
 
 class PoolSnapshot(Pool):
@@ -29,6 +31,7 @@ class CloudStatus(Value):
     pools: tuple[PoolSnapshot, ...] | None = None
     nodes: int | None = None
     foreign_nodes: tuple[str, ...] = ()
+    dns_on_one_node: DnsOnOneNode | None = Field(default=None, exclude_if=lambda value: value is None)
     runs: tuple[RunSnapshot, ...] = ()
     lock: Holder | None = None
     lease: LeaseSnapshot | None = None

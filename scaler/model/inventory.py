@@ -196,6 +196,8 @@ class Settings(WrittenValue):
     cni_plugins_version: Version | None = None
     cni_routing: Literal["static", "bgp-mesh", "bgp-reflector"] = "static"
     cni_as_number: int = Field(default=64512, ge=1, le=4294967294)
+    cni_masquerade: bool | None = None
+    cni_masquerade_except: tuple[Network, ...] = ()
     kube_proxy_mode: Literal["", "iptables", "ipvs", "nftables", "none"] = ""
     kube_proxy_ipvs_scheduler: Word | Literal[""] = ""
     runtime_source: Literal["store", "distribution"] = "distribution"
@@ -221,6 +223,7 @@ class Settings(WrittenValue):
     peer_transfer_port: Port = 10270
     known_hosts: Path
     master_is_worker: bool = False
+    reserve_resources: bool | None = None
     prepare_hosts: bool = False
     loadbalancer: Word = "haproxy"
     kube_apiserver_files: dict[RemotePath, Path] = Field(default={})
@@ -288,6 +291,14 @@ class Settings(WrittenValue):
     def _the_installer_has_an_inventory(self) -> Settings:
         if self.installer_inventory and self.installer not in {"kubeasz", "kubespray"}:
             raise ValueError("installer_inventory needs installer: kubeasz or kubespray")
+        return self
+
+    @model_validator(mode="after")
+    def _features_have_an_effect(self) -> Settings:
+        if (self.cni_masquerade or self.cni_masquerade_except) and self.cni != "routed":
+            raise ValueError(f"cni_masquerade and cni_masquerade_except need cni: routed, not {self.cni}")
+        if self.reserve_resources and self.worker_model:
+            raise ValueError("reserve_resources has no effect with worker_model: new nodes reserve what the model does")
         return self
 
     def for_host(self, host: Host) -> Settings:

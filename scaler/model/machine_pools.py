@@ -106,7 +106,7 @@ def _taint(value: object) -> object:
 class MachinePool(WrittenValue):
     """A pool: its minimum and maximum number of workers, and the labels and taints of its Nodes.
 
-    ``cpu``, ``memory`` and the other ``resources`` are what pods can use of a machine of the pool. The cluster
+    ``cpu`` and ``memory`` are the size of a machine, and ``resources`` are what pods can use of it. The cluster
     autoscaler needs them before the pool has a Node; without them, they are read from a Node of the pool.
     """
 

@@ -177,6 +177,25 @@ class DnsSnapshot(Value):
     endpoints: int = 0
 
 
+class DnsOnOneNode(Value):
+    """The node that runs all DNS pods, and the command that spreads them."""
+
+    node: str
+    next: str
+
+    @property
+    def message(self) -> str:
+        """The problem in words."""
+        return f"DNS runs only on {self.node}: if that node fails, pods resolve no names for minutes"
+
+
+class MissingMasquerade(Value):
+    """Why pods may reach nothing outside the cluster, and what to do next."""
+
+    message: str
+    next: str
+
+
 class CertificateSnapshot(Value):
     """A certificate: its host, what it is for, and when it expires; ``read_at`` is set if it was not read now."""
 
@@ -270,6 +289,8 @@ class Status(AliasedValue):
     balancer_on_each_node: bool = Field(default=False, exclude=True)
     vip: str = ""
     dns: DnsSnapshot | None = None
+    dns_on_one_node: DnsOnOneNode | None = Field(default=None, exclude_if=lambda value: value is None)
+    missing_masquerade: MissingMasquerade | None = Field(default=None, exclude=True)
     workloads: tuple[WorkloadSnapshot, ...] = ()
     certificates: tuple[CertificateSnapshot, ...] = ()
     differences: tuple[str, ...] = ()

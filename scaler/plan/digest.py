@@ -22,7 +22,7 @@ LENGTH = 16
 IGNORED: dict[type[BaseModel], set[str]] = {
     # Explanations, and values that change with the pods or the time.
     AnyPlan: {"pods", "warnings", "untouched"},
-    Plan: {"databases"},
+    Plan: {"databases", "dns_nodes"},
     Sizing: {"chosen", "passed_over"},
     node_marks.Marks: {"annotations"},
     FromModel: {"expires", "compared", "images"},
@@ -58,8 +58,7 @@ def digest_of(cluster: inventory.Cluster | clouds.CloudCluster, plan: AnyPlan, f
 
 def _steps(plan: AnyPlan) -> object:
     """Return the steps in their order, or the steps of each host if the pods decide the order of the hosts."""
-    # Whether new pods start is checked only while a node has pods to move.
-    steps = [spec for spec in plan.steps if not spec.has("checks-pod-start")]
+    steps = [spec for spec in plan.steps if not spec.has("depends-on-pods")]
     rolling, sizing = getattr(plan, "is_rolling", False), getattr(plan, "sizing", None)
     if not (rolling or (sizing and sizing.chosen)):
         return dict(enumerate(steps))

@@ -382,6 +382,9 @@ def _if_cordoned(status: Status, node: NodeSnapshot) -> str:
 
 
 def _services(status: Status) -> Iterator[Problem]:
+    for risk in (status.dns_on_one_node, status.missing_masquerade):
+        if risk:
+            yield Problem(message=risk.message, next=risk.next, warning=True)
     if status.dns is not None and not status.dns.service:
         # init refuses a larger control plane.
         by_init = "; if init created this cluster, set coredns_image in the inventory, then run: scaler init"

@@ -4,6 +4,9 @@
 It lists and watches Nodes with kube-proxy's credentials (system:node-proxier may), so a node that joins or leaves is
 routed to within a second, and no other host has to be touched for it. With --routing bgp-mesh or bgp-reflector it makes
 no routes but tells BIRD who its neighbours are: every node, or the nodes with the label of reflectors.
+
+With --masquerade, packets that leave the pod network get the node's address. Routes and rules that another program
+removes return within seconds, also while the API is down.
 """
 
 import argparse
@@ -12,10 +15,13 @@ import http.client
 import ipaddress
 import json
 import os
+import re
+import shutil
 import ssl
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.parse
 
@@ -29,6 +35,13 @@ PROTOCOL = "197"
 BIRD = "12"
 # Nodes in one response; all of a large cluster at once would take hundreds of megabytes.
 PAGE = 500
+# The masquerading rules are in this table of nftables, or in this chain of iptables.
+TABLE, CHAIN = "pod_routes", "POD-ROUTES-MASQUERADE"
+MULTICAST = ["224.0.0.0/4", "ff00::/8"]
+CHECK_SECONDS = 2
+# The gateway for each pod CIDR, as last known; the lock is for changes of it and of the kernel's routes.
+KNOWN_ROUTES = {}
+ROUTES_LOCK = threading.RLock()
 
 
 def value(text, key):
@@ -87,23 +100,155 @@ def is_valid(kind, text):
 
 
 def ip(*commands):
-    """Run ``commands`` of ip route in one process; errors are logged, and tried again within a minute."""
+    """Run ``commands`` of ip route in one process; errors are logged, and tried again at the next check."""
     text = "".join("route %s\n" % command for command in commands)
     done = subprocess.run(["ip", "-force", "-batch", "-"], input=text.encode(), stdout=subprocess.PIPE)
     return done.stdout.decode()
 
 
-def settle(wanted, kept=()):
-    """Make this host's routes equal ``wanted``: pod CIDR to gateway; those of ``kept`` may stay."""
+def installed_routes():
+    """Return the gateway of each of our routes in the kernel."""
     found = {}
     for line in ip("show table all proto " + PROTOCOL).splitlines():
         words = line.split()
         if "via" in words:
             found[words[0]] = words[words.index("via") + 1]
-    changes = ["replace %s via %s" % route for route in wanted.items() if found.get(route[0]) != route[1]]
-    changes += ["del " + cidr for cidr in found if cidr not in wanted and cidr not in kept]
-    if changes:
-        ip(*["%s proto %s" % (change, PROTOCOL) for change in changes])
+    return found
+
+
+def settle(wanted, kept=()):
+    """Make this host's routes equal ``wanted``: pod CIDR to gateway; those of ``kept`` may stay."""
+    with ROUTES_LOCK:
+        KNOWN_ROUTES.clear()
+        KNOWN_ROUTES.update(wanted)
+        found = installed_routes()
+        changes = ["replace %s via %s" % route for route in wanted.items() if found.get(route[0]) != route[1]]
+        changes += ["del " + cidr for cidr in found if cidr not in wanted and cidr not in kept]
+        if changes:
+            ip(*["%s proto %s" % (change, PROTOCOL) for change in changes])
+
+
+def restore_routes():
+    """Add the known routes again that were deleted, for example with their link."""
+    with ROUTES_LOCK:
+        settle(dict(KNOWN_ROUTES))
+
+
+def run(*argv, lines=(), check=False):
+    """Return the output of a program, or None if it fails; with ``check``, a failure raises OSError."""
+    text = "".join(line + "\n" for line in lines)
+    done = subprocess.run(argv, input=text.encode(), stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    if check and done.returncode != 0:
+        raise OSError("%s: %s" % (argv[0], done.stderr.decode().strip()))
+    return done.stdout if done.returncode == 0 else None
+
+
+class Nftables:
+    """The masquerading rules of one IP family, in nftables."""
+
+    def __init__(self, ipv6):
+        self.family = "ip6" if ipv6 else "ip"
+        # Older kernels cannot translate addresses in nftables and in iptables at the same time.
+        kernel = [int(number) for number in re.findall(r"\d+", os.uname().release)]
+        self.usable = shutil.which("nft") and kernel >= [4, 18]
+
+    def read(self):
+        return run("nft", "list", "table", self.family, TABLE)
+
+    def write(self, pods, exempt):
+        table = self.family + " " + TABLE
+        lines = ["add table " + table, "delete table " + table, "add table " + table]
+        # The first translation wins, so this comes after kube-proxy's and the site's own, which have priority 100.
+        lines.append("add chain %s postrouting { type nat hook postrouting priority 110; }" % table)
+        rule = "add rule %s postrouting %s " % (table, self.family)
+        lines += [rule + "daddr %s return" % network for network in exempt]
+        lines.append(rule + "saddr %s masquerade fully-random" % pods)
+        run("nft", "-f", "-", lines=lines, check=True)
+
+    def remove(self):
+        run("nft", "delete", "table", self.family, TABLE)
+
+
+class Iptables:
+    """The masquerading rules of one IP family, in iptables."""
+
+    def __init__(self, ipv6):
+        self.command = ["ip6tables" if ipv6 else "iptables", "-w", "-t", "nat"]
+        self.usable = shutil.which(self.command[0])
+
+    def jump(self, verb, check=False):
+        return run(*self.command, verb, "POSTROUTING", "-j", CHAIN, check=check) is not None
+
+    def read(self):
+        return run(*self.command, "-S", CHAIN) if self.jump("-C") else None
+
+    def write(self, pods, exempt):
+        # Naming the chain empties it.
+        lines = ["*nat", ":%s - [0:0]" % CHAIN]
+        lines += ["-A %s -d %s -j RETURN" % (CHAIN, network) for network in exempt]
+        lines += ["-A %s -s %s -j MASQUERADE" % (CHAIN, pods), "COMMIT"]
+        run(self.command[0] + "-restore", "--noflush", lines=lines, check=True)
+        if not self.jump("-C"):
+            self.jump("-A", check=True)
+
+    def remove(self):
+        while self.jump("-D"):
+            pass
+        if run(*self.command, "-F", CHAIN) is not None:
+            run(*self.command, "-X", CHAIN)
+
+
+class Masquerade:
+    """Gives the node's address to the packets of one IP family that leave the pod network."""
+
+    def __init__(self, arguments, ipv6):
+        self.filters = [each for each in (Nftables(ipv6), Iptables(ipv6)) if each.usable]
+        self.pods = next((each for each in arguments.masquerade if (":" in each) == ipv6), None)
+        exempt = [*arguments.masquerade, *MULTICAST, *arguments.masquerade_except]
+        self.exempt = [each for each in exempt if (":" in each) == ipv6]
+        self.chosen = self.written = None
+
+    def restore(self):
+        """Write the rules with the first packet filter that works, unless they are as they were written."""
+        if self.written and self.chosen.read() == self.written:
+            return
+        errors = []
+        for each in self.filters:
+            try:
+                each.write(self.pods, self.exempt)
+            except OSError as e:
+                errors.append(str(e))
+                continue
+            self.chosen, self.written = each, each.read()
+            self.remove_unused()
+            return
+        raise OSError("cannot masquerade: " + ("; ".join(errors) or "neither nft nor iptables is installed"))
+
+    def remove_unused(self):
+        """Remove the rules that an earlier start has left."""
+        for each in self.filters:
+            if each is not self.chosen:
+                each.remove()
+
+
+def keep(restore):
+    """Call ``restore`` again and again in the background; less often where it is slow, as among very many rules."""
+
+    def repeat():
+        while True:
+            began = time.monotonic()
+            try:
+                restore()
+            except OSError as e:
+                print(e, file=sys.stderr, flush=True)
+            time.sleep(CHECK_SECONDS + min(30, 10 * (time.monotonic() - began)))
+
+    threading.Thread(target=repeat, daemon=True).start()
+
+
+def networks(text):
+    """Return the networks in ``text``, which are separated by commas."""
+    return [str(ipaddress.ip_network(each)) for each in text.split(",")]
 
 
 def untold(nodes):
@@ -203,7 +348,7 @@ def follow(arguments):
     """List the Nodes once, then watch them until the server no longer has the changes since the last event."""
     nodes, version = list_nodes(connect(arguments.kubeconfig))
     while True:
-        # Once for each watch: routes that were deleted by hand, or with their link, come back.
+        # Once for each watch: a static route goes when BIRD has replaced it.
         apply(nodes, arguments)
         api = connect(arguments.kubeconfig)
         for line in get(api, watch=1, allowWatchBookmarks="true", timeoutSeconds=60, resourceVersion=version):
@@ -228,14 +373,25 @@ def main():
     parser.add_argument("--routing", default="static")
     parser.add_argument("--as-number", type=int, default=64512)
     parser.add_argument("--birdc", default="/usr/sbin/birdc")
+    parser.add_argument("--masquerade", type=networks, default=[])
+    parser.add_argument("--masquerade-except", type=networks, default=[])
     parser.add_argument("--clean", action="store_true")
     arguments = parser.parse_args()
+    for masquerade in (Masquerade(arguments, ipv6=False), Masquerade(arguments, ipv6=True)):
+        if masquerade.pods:
+            keep(masquerade.restore)
+        else:
+            masquerade.remove_unused()
     if arguments.clean:
         settle({})
         if os.path.exists(NEIGHBOURS):
             os.remove(NEIGHBOURS)
         subprocess.run(["ip", "link", "delete", "cni0"], stderr=subprocess.DEVNULL)
         return
+    # BIRD restores its own routes.
+    if arguments.routing == "static":
+        KNOWN_ROUTES.update(installed_routes())
+        keep(restore_routes)
     while True:
         try:
             follow(arguments)

@@ -109,6 +109,14 @@ class Foreign(NamedTuple):
             found = pool.map(lambda host: json.loads(host.exec(["python3", "-c", FILES]).out), running.values())
             return dict(zip(running, found, strict=True))
 
+    def spread_dns(self) -> None:
+        """Follow the advice of status if both DNS pods have started on the node that was Ready first."""
+        rollout = ("--namespace=kube-system", "rollout", "status", "deployment/coredns")
+        self.kubectl(*rollout)
+        if problem := self.json("status", "--cluster", "prod")[1]["data"].get("dns_on_one_node"):
+            self.kubectl(*problem["next"].partition(" -- ")[2].split())
+            self.kubectl(*rollout)
+
     def move_registry(self, name: str) -> None:
         """Serve the images from another host than m1, as a site's registry does not fail with a master."""
         for path in ("/etc/registry.conf", "/etc/systemd/system/registry.service"):
@@ -164,6 +172,7 @@ def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) ->
         if layout.value == "kubeasz":
             assert_keeps("adopt", result, "6564a39")
         assert found.files() == before
+        found.spread_dns()
         yield found
     finally:
         if not keep_labs():

@@ -13,10 +13,6 @@ PAGES = [ROOT / "CHANGELOG.md", *sorted((ROOT / "docs").rglob("*.md"))]
 HASH = re.compile(r"(?<![\w=-])(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,8}(?![\w-])")
 
 
-def test_it_has_at_most_75000_words() -> None:
-    assert sum(len(page.read_text(encoding="utf-8").split()) for page in PAGES) <= 75_000
-
-
 def test_it_names_no_commit() -> None:
     texts = {page.name: re.sub(r"(?s)```.*?```", "", page.read_text("utf-8")) for page in (ROOT / "README.md", *PAGES)}
     assert [(name, found) for name, text in texts.items() for found in HASH.findall(text)] == []

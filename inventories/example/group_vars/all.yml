@@ -90,6 +90,10 @@ api_endpoint: 192.0.2.10:6443
 # Change it for a cluster of one host.
 # master_is_worker: false
 
+# Whether nodes reserve processor and memory for the system, and masters for the control plane; kubelet_config changes
+# the amounts. Not set: true for a new cluster, and a new node is like the running ones.
+# reserve_resources: null
+
 # Pools of your own machines. The pool of a host in 'standby' or 'workers' is set in hosts.yml (pool: web); the host
 # keeps it when it moves between the two groups. min and max limit the size that scaler scale, a job or an autoscaler
 # can request; without max there is no upper limit. Each Node of the pool is registered with its labels and taints,
@@ -156,6 +160,13 @@ cluster_dns: 10.96.0.10
 # How routed nodes learn each other's routes. static: from the API. bgp-mesh, bgp-reflector: over BGP with BIRD 2, whose
 # package must be on every host. Set it before scaler init.
 # cni_routing: static
+
+# Whether traffic that leaves the pod network gets the node's address (cni: routed). Without that, pods reach only hosts
+# that have a route back to pod_cidr. Not set: true for a new cluster, and a new node is like the running ones.
+# cni_masquerade: null
+
+# Networks that see the pods' own addresses nevertheless, like [192.0.2.0/24, "2001:db8::/32"].
+# cni_masquerade_except: []
 
 # Number of the nodes' own autonomous system with bgp-mesh and bgp-reflector.
 # cni_as_number: 64512

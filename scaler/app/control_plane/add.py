@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses, preflight
+from scaler.app import addresses, dns_spread, preflight
 from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.load_balancers.checks import with_checks
@@ -115,6 +115,7 @@ def plan_new_masters(
         build=snapshot.build,
         addresses=addresses_of(session.cluster.settings.api_host),
     )
+    plan = dns_spread.add_to_join(session, plan)
     plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)
     plan = preflight.with_preparation(session, plan, snapshot.findings)
     if balancers := [plan.host(name) for name in plan.hosts_of("adds-balancer")]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from scaler.app import dns_spread
 from scaler.app.reboot import checks, workloads
 from scaler.app.reboot.checks import RebootRequest
 from scaler.app.workers.scale import find_pool
@@ -113,7 +114,7 @@ def _plan(
         return rest.model_copy(update={"present": present, "warnings": (*rest.warnings, *skipped)})
     obstacles.refuse(refused)
     states, by_name = reboot.RebootStates(nodes, ready, found.rebooted), {host.name: host for host in hosts}
-    return Plan(
+    plan = Plan(
         change=reboot.CHANGE,
         cluster=cluster.name,
         hosts=tuple(by_name[name] for batch in batches for name in batch),
@@ -133,3 +134,4 @@ def _plan(
         reboot=how,
         skipped=session.skipped_balancers,
     )
+    return dns_spread.add_to_maintenance(session, state, plan)

@@ -15,7 +15,7 @@ from scaler.app.leaving_hosts import is_silent
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
-from scaler.app.status import installer, pools
+from scaler.app.status import installer, masquerade, pools
 from scaler.app.status.hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -83,7 +83,13 @@ def collect(session: Session) -> Status:
     mismatch = installer.compare(cluster, status)
     power = pools.power_states(cluster, {node.name for node in status.nodes or () if node.ready})
     returned = () if isinstance(results["returned"], ScalerError) else results["returned"]
-    more = {"api_clients": tuple(clients), "installer": mismatch, "power": power, "returned": returned}
+    more = {
+        "api_clients": tuple(clients),
+        "installer": mismatch,
+        "power": power,
+        "returned": returned,
+        "missing_masquerade": masquerade.find_missing(cluster.settings, running),
+    }
     return status.model_copy(update=more)
 
 
@@ -186,6 +192,7 @@ def _combine(
         balancer_on_each_node=settings.balancer_on_each_node,
         vip=settings.vip or "",
         dns=None if system is None else status_api.dns(system, settings.cluster_dns),
+        dns_on_one_node=api.dns_on_one_node,
         workloads=() if system is None else status_api.workloads(system),
         certificates=certificates,
         differences=tuple(table.differences()),

@@ -11,10 +11,11 @@ from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
 from scaler.gateways.parallel import Threads, catch_error, run_each
-from scaler.model.status import DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
+from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.verify import dns_placement
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -43,6 +44,7 @@ class ApiSnapshot:
     version: str = ""
     nodes: tuple[NodeSnapshot, ...] | ScalerError | None = None
     system: list[dict[str, Any]] | ScalerError | None = None
+    dns_on_one_node: DnsOnOneNode | None = None
     network: Network | ScalerError | None = None
     etcd_list: EtcdList | ScalerError | None = None
 
@@ -86,6 +88,8 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
     if isinstance(found, ScalerError):
         snapshot.nodes = found
         return
+    if isinstance(snapshot.system, list) and (placement := dns_placement.find(snapshot.system)):
+        snapshot.dns_on_one_node = placement.on_one_node(found)
     pending = {} if isinstance(requests, ScalerError) else waiting(requests, found, hosts)
     snapshot.nodes = tuple(_node(node, hosts.get(node.name), pending.get(node.name, Waiting())) for node in found)
 

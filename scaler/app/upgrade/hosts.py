@@ -13,7 +13,7 @@ from scaler.facts.components import read
 from scaler.facts.components.model import Text
 from scaler.install import component_files
 from scaler.lint import rules
-from scaler.model import edited_files, profiles
+from scaler.model import edited_files, node_features, profiles
 from scaler.model.redaction import redact
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
 from scaler.model.versions import parts
@@ -106,6 +106,10 @@ class HostCheck:
         """Yield the variables of the roles that the host's installation chose, and that the inventory may lack."""
         yield from {"node_name": self._host.name, "node_ip": self._host.address}.items()
         yield profiles.VARIABLE, self._installed.profile
+        if "kubelet" in self._units:
+            config = self._texts("kubelet").get(node_features.FILES[node_features.RESERVE], "")
+            yield node_features.RESERVE, node_features.mark(node_features.RESERVE) in config.splitlines()
+            yield "_kubelet_on_master", any(master.name == self._host.name for master in self._cluster.masters)
 
         def value(component: str, flag: str, field: str = "") -> str:
             found = _component(self._units[component], {}).value(flag, field) if component in self._units else None

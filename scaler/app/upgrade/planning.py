@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app import dns_spread
 from scaler.app.reboot import workloads
 from scaler.app.upgrade import checks
 from scaler.app.upgrade.hosts import CheckedHost, HostCheck, components_of
@@ -235,7 +236,7 @@ class _Planner:
         states = recipe.UpgradeStates(drained, begun)
         nodes = {name: node for name in names if (node := self.state.node(name))}
         left = [host.name for host in cluster.working() if host.name not in self.nodes]
-        return Plan(
+        plan = Plan(
             change=recipe.CHANGE,
             cluster=cluster.name,
             hosts=tuple(host for name, host in self.hosts.items() if name in planned),
@@ -259,6 +260,7 @@ class _Planner:
             resumes=self._resumed_run(),
             skipped=self.session.skipped_balancers,
         )
+        return dns_spread.add_to_maintenance(self.session, self.state, plan)
 
 
 def _batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:

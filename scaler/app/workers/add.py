@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import addresses, networks, preflight
+from scaler.app import addresses, dns_spread, networks, preflight
 from scaler.app.networks import NetworkSnapshot
 from scaler.drivers import power
 from scaler.errors import InputError, PreflightError, UnreachableError
@@ -162,6 +162,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     plan = add_node.plan(
         session.cluster, state, hosts, warnings=warnings, existing=existing.existing_nodes, build=build, to_boot=to_boot
     )
+    plan = dns_spread.add_to_join(session, plan)
     plan = file_sources.add_to_plan(session.cluster, state, plan)
     plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
     return plan.model_copy(update={"marks": kept_marks.read(session.kube, joining)})

@@ -130,8 +130,16 @@ def commands() -> Json:
     return {"components": {name: each.argv for name, each in components(every).items()}, "pods": pods(every)}
 
 
-def read(etcd: List[str]) -> Json:
-    """Read the components; ``etcd`` is empty, or address, certificate and key for a handshake with the member."""
+def features(marks: Dict[str, List[str]]) -> Dict[str, bool]:
+    """Return whether each file has its line, for the files that exist."""
+    return {name: line in small_text(path).splitlines() for name, (path, line) in marks.items() if os.path.exists(path)}
+
+
+def read(etcd: List[str], marks: Optional[Dict[str, List[str]]] = None) -> Json:
+    """Read the components; ``etcd`` is empty, or address, certificate and key for a handshake with the member.
+
+    ``marks`` has the file and the line that show each feature of a node.
+    """
     every = [each for each in processes(COMPONENTS) if each.on_host()]
     running = components(every)
     argv = {name: each.argv for name, each in running.items()}
@@ -157,6 +165,7 @@ def read(etcd: List[str]) -> Json:
         "etcd_listens": any(each.port == 2379 for each in sockets(LISTEN)),
         "api_connections": sorted({(s.address, s.peer) for s in sockets(ESTABLISHED) if s.port == api_port}),
         "kubeconfigs": {name: each for name, each in kubeconfigs.items() if each},
+        "features": features(marks or {}),
         "proxy_mode": mode or configured_mode,
         "proxy_fails": bool(failing and not mode),
         "proxy_scheduler": scheduler,

@@ -12,7 +12,7 @@ from jinja2 import meta
 from scaler import assets
 from scaler.gateways.ansible import etcd_settings, extra_settings
 from scaler.gateways.local import safe_yaml
-from scaler.model import runtime, versions
+from scaler.model import reservations, runtime, versions
 
 _NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
 
@@ -38,6 +38,7 @@ def environment() -> jinja2.Environment:
     env.filters["as_file_value"] = extra_settings.as_file_value
     env.filters["proxy_environment"] = runtime.proxy_environment
     env.filters["as_name"] = _as_name
+    env.globals["reservations"] = reservations.defaults
     return env
 
 

@@ -78,7 +78,7 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
     if not _IMAGE.fullmatch(image):
         raise InputError(f"--image {image!r}: not the name of an image", hint="like registry.example.com/scaler:1")
     found = files.find(known, cluster, options.repository)
-    # This CNI does not masquerade, so load balancers and hosts on standby have no route back to a pod.
+    # If this CNI does not masquerade, load balancers and hosts on standby have no route back to a pod.
     routed = isinstance(cluster, Cluster) and not options.remote and cluster.settings.cni == "routed"
     host_network = routed if options.host_network is None else options.host_network
     settings = pod.PodSettings(cluster, found, image, _label(known.cluster), options.remote, host_network)

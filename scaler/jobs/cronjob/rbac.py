@@ -172,6 +172,7 @@ def _binding(name: str, role: str) -> Iterator[Grant]:
 GRANTS: dict[Right, Callable[..., Iterable[Grant]]] = {
     "drain": lambda _: _drain(),
     "join": _join,
+    "evict-dns": lambda _: [Grant("create", "pods/eviction", namespace=_SYSTEM)],
     "deny-removed-nodes": lambda _: _removed_nodes("get list create patch"),
     "read-api-endpoints": lambda _: [Grant("get", "endpoints", namespace="default", names=("kubernetes",))],
 }

@@ -61,7 +61,8 @@ _ADD_HOST = {"hooks_before_add", "hosts_prepared", "fence_updated", "inventory_w
 _INSTALL_NODE = {"credentials_issued", "worker_installed", "certificates_issued", "entries_added", "model_installed"}
 _JOIN_NODE = {"nodes_registered", *_INSTALL_NODE, "kubelet_joined", "network_joined", "join_verified", "nodes_opened"}
 _JOIN_ETCD = {"learner_added", "learner_started", "learner_caught_up", "member_promoted"}
-_ADD_WORKER = {*_ADD_HOST, "hosts_powered_on", "preflight_passed", *_JOIN_NODE}
+_DNS = {"dns_spread", "dns_checked"}
+_ADD_WORKER = {*_ADD_HOST, "hosts_powered_on", "preflight_passed", *_JOIN_NODE, *_DNS}
 _ADD_MEMBER = {*_ADD_HOST, *_GUARD_ETCD, "master_staged", *_JOIN_ETCD, *_REPAIR_LISTS}
 _ADD_MASTER = {
     *_ADD_MEMBER,
@@ -69,6 +70,7 @@ _ADD_MASTER = {
     "apiserver_rehearsed",
     "control_plane_started",
     *_JOIN_NODE,
+    *_DNS,
     "balancers_added",
 }
 _REMOVE_HOST = {"hooks_before_remove", "hosts_wiped", "inventory_pruned", "hooks_after_remove"}
@@ -240,6 +242,7 @@ HOST_CHANGES = {
             "hosts_in_service",
             "join_verified",
             "nodes_uncordoned",
+            "dns_spread",
             "hooks_after_reboot",
         },
         job_actions={"reboot"},
@@ -269,6 +272,7 @@ HOST_CHANGES = {
             "join_verified",
             "upgrade_finished",
             "nodes_uncordoned",
+            "dns_spread",
         },
         result="upgraded",
         words={"nodes_drained": "drain", "etcd_snapshot": "take a snapshot of etcd"},

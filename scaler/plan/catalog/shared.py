@@ -184,7 +184,17 @@ SHARED_MAPPINGS = {
 }
 # These keys are left out: a run that resumes another reads them again, from the inventory and the cluster.
 LOCAL_KEYS = {
-    "plan": {"pods", "from_model", "from_master", "balancer_files", "follows", "restore", "databases", "file_sources"},
+    "plan": {
+        "pods",
+        "from_model",
+        "from_master",
+        "balancer_files",
+        "follows",
+        "restore",
+        "databases",
+        "file_sources",
+        "dns_nodes",
+    },
     "plan.endpoint": {"kubeconfigs", "restarts", "objects", "workloads", "local_files"},
     "plan.upgrade": {"hosts", "digests"},
     "plan.hosts": {"variables"},

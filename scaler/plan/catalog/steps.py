@@ -48,6 +48,7 @@ Tag = Literal[
     "adds-entries",
     "removes-entries",
     "restarts-cni",
+    "evicts-dns",
     # Effects on a cloud's pools.
     "trims-pool",
     "restores-limits",
@@ -62,12 +63,13 @@ Tag = Literal[
     "awaits-first-api",
     "awaits-evicted-pods",
     # How the step runs.
+    "depends-on-pods",  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
     "runs-hooks",
     "skips-lost-hosts",
     "leaves-no-trace",  # The step follows a complete change, and only the journal shows whether it ran.
 ]
 # Sets of API requests that not every run makes; jobs/cronjob/rbac.py has their rules.
-Right = Literal["drain", "join", "deny-removed-nodes", "read-api-endpoints"]
+Right = Literal["drain", "join", "deny-removed-nodes", "read-api-endpoints", "evict-dns"]
 
 
 class StepEntry(NamedTuple):
@@ -123,7 +125,7 @@ STEPS = {
         "steps.drain.check_pod_start:CHECK_POD_START",
         "Prepare",
         "check that pods start elsewhere",
-        {"checks-pod-start"},
+        {"checks-pod-start", "depends-on-pods"},
     ),
     "pool_rebalancing_suspended": StepEntry(
         "cloud.steps.suspend_rebalancing:SUSPEND_REBALANCING", "Prepare", "suspend zone rebalancing until the run ends"
@@ -189,6 +191,14 @@ STEPS = {
         {"uncordons-new-node"},
         completes_join={"workers"},
     ),
+    "dns_spread": StepEntry(
+        "steps.cluster.dns:SPREAD_DNS",
+        "DNS",
+        "spread CoreDNS over nodes",
+        {"evicts-dns", "depends-on-pods"},
+        rights={"evict-dns"},
+    ),
+    "dns_checked": StepEntry("steps.cluster.dns:CHECK_DNS", "DNS", "check where it runs", {"depends-on-pods"}),
     "etcd_clients_updated": StepEntry(
         "steps.etcd.clients:UPDATE_ETCD_CLIENTS",
         "Reconfigure",

@@ -13,6 +13,7 @@ kubelet_resolv_conf: ""
 kubelet_config: {}
 kubelet_extra_args: {}
 
+_kubelet_on_master: "{{ 'masters' in group_names }}"
 _kubelet_bundle:
   files:
     - dest: "{{ bin_dir }}/kubelet"

@@ -28,3 +28,6 @@ argument_specs:
       kubelet_extra_args:
         type: dict
         description: Flags of the kubelet, in place of scaler's or beside them.
+      reserve_resources:
+        type: bool
+        description: Whether processor and memory are reserved for the system; by default as the node has it.

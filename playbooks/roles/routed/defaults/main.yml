@@ -1,4 +1,5 @@
 ---
+cni_masquerade_except: []
 node_pod_cidr: ""
 pod_routes_python: /usr/bin/python3
 
@@ -18,6 +19,9 @@ _routed_bundle:
       runs_python: true
       when: "{{ _routed_wanted }}"
       units: [pod-routes.service]
+    - dest: /etc/systemd/networkd.conf.d/90-pod-routes.conf
+      template: routed/networkd.conf.j2
+      when: "{{ _routed_wanted }}"
   units:
     - name: pod-routes.service
       when: "{{ _routed_wanted }}"

@@ -1,0 +1,30 @@
+"""Report pods of the network ``routed`` that may reach nothing outside the cluster."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler import assets
+from scaler.model.node_features import MASQUERADE
+from scaler.model.status import MissingMasquerade
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from scaler.facts.running import Running
+    from scaler.model.inventory import Settings
+
+
+def find_missing(settings: Settings, running: Mapping[str, Running]) -> MissingMasquerade | None:
+    """Return the problem if a ``running`` host does not masquerade, and the inventory does not accept that."""
+    lacking = ", ".join(name for name, each in running.items() if each.features.get(MASQUERADE) is False)
+    if not lacking or settings.cni != "routed" or settings.adopted or settings.cni_masquerade is False:
+        return None
+    playbook = f"run pod_routes.yml as in {assets.page('reference/cni.md')}"
+    if settings.cni_masquerade:
+        return MissingMasquerade(message=f"the inventory's masquerading is not applied on {lacking}", next=playbook)
+    return MissingMasquerade(
+        message=f"pods may reach nothing outside the cluster: their traffic is not masqueraded on {lacking}",
+        next=f"set {MASQUERADE}: true in the inventory, and {playbook}; "
+        f"or, if your routers know {settings.pod_cidr}, set {MASQUERADE}: false",
+    )

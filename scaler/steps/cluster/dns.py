@@ -1,0 +1,98 @@
+"""Spread the DNS pods over nodes. Kubernetes places them apart when it creates them, but never moves them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import nodes
+from scaler.gateways.timeouts import limit_text
+from scaler.steps.base import FixedDescription, NoUndo
+from scaler.verify import dns_placement
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.model.state import Node
+    from scaler.steps.base import Failures, StepContext
+    from scaler.verify.dns_placement import DnsPlacement, DnsPod
+
+# The new node may have to pull the image.
+START_SECONDS = 90.0
+_TAINT_SECONDS = 10.0
+_CONDITION_TAINTS = {"node.kubernetes.io/unschedulable", "node.kubernetes.io/not-ready"}
+
+
+@dataclass
+class SpreadDns(FixedDescription, NoUndo):
+    """Spread the DNS pods of the nodes that the plan names, and warn if DNS still runs on one node."""
+
+    title: str
+    description: tuple[str, ...]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Fail no host: the hosts work without this step."""
+        try:
+            _wait_until_schedulable(context, hosts)
+            placement = dns_placement.read(context.kube)
+            if placement and len(placement.nodes) == 1:
+                known = nodes(context.kube)
+                if problem := _spread(context, placement, known).on_one_node(known):
+                    context.warn(f"{problem.message}; run: {problem.next}")
+        except ScalerError as e:
+            context.warn(f"DNS may run on one node: {e.message}; {e.hint or 'see: scaler status'}")
+        return {}
+
+
+def _spread(context: StepContext, placement: DnsPlacement, known: Sequence[Node]) -> DnsPlacement:
+    """Move each pod for which a node is free; another pod is Ready all the time.
+
+    The last pod moves too. It is usually on the first master, and while the only master is down, nothing takes its pod
+    out of the Service.
+    """
+    for pod in placement.pods:
+        can_spare_one = placement.all_ready and len(placement.pods) > 1
+        if pod.node in context.plan.dns_nodes and can_spare_one and placement.free_nodes(known):
+            placement = _replace(context, placement, pod)
+        if len(placement.nodes) == 1:
+            break
+    return placement
+
+
+def _wait_until_schedulable(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Wait until the node controller has removed its taints, which it does a moment after the uncordon."""
+
+    def tainted() -> bool:
+        found = nodes(context.kube, [host.name for host in hosts])
+        uncordoned = [node for node in found if not node.spec.unschedulable]
+        return any(taint.key in _CONDITION_TAINTS for node in uncordoned for taint in node.spec.taints)
+
+    wait_while(context.clock, tainted, timeout=_TAINT_SECONDS, every=0.2)
+
+
+def _replace(context: StepContext, placement: DnsPlacement, pod: DnsPod) -> DnsPlacement:
+    """Evict ``pod``, and return the placement once its replacement is Ready."""
+
+    def incomplete() -> bool:
+        nonlocal placement
+        placement = dns_placement.read(context.kube) or placement
+        return pod in placement.pods or not placement.all_ready
+
+    context.say(f"evicting {pod.name} from {pod.node}")
+    context.kube.evict(dns_placement.NAMESPACE, pod.name, pod.uid)
+    if wait_while(context.clock, incomplete, timeout=START_SECONDS, every=0.5):
+        raise StepError(
+            f"the replacement of pod {pod.name} is not Ready after {limit_text(START_SECONDS)}",
+            hint=f"see why: {dns_placement.KUBECTL} describe pods --selector k8s-app=kube-dns",
+        )
+    return placement
+
+
+CHECK_DNS = SpreadDns("Check where DNS runs", ("Warn if all DNS pods run on one node.",))
+SPREAD_DNS = SpreadDns(
+    "Spread DNS over nodes",
+    ("If all CoreDNS pods run on one node, evict one at a time, and wait until its replacement is Ready.",),
+)

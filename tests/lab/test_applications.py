@@ -1,0 +1,133 @@
+"""What applications need of a cluster: a way out, names, and a DNS that survives the first master."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler import assets
+from scaler.gateways.local.process import run
+from scaler.lab import images, lab
+from scaler.lab.network import address6
+from scaler.lab.tools import within
+from tests.lab.conftest import create_hosts
+from tests.lab.judge import assert_cluster_works
+from tests.lab.test_dual_stack import PAIRS
+from tests.lab.test_released_runs import extract, start
+from tests.messages import naming
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from tests.lab.conftest import Cluster
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NAME = os.environ.get("SCALER_TEST_LAB", "") + "apps"
+# Answers each query with one address.
+NAME_SERVER = r"""
+import socket, sys
+server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+server.bind(("", 53))
+while True:
+    query, client = server.recvfrom(4096)
+    question = query[12 : query.index(0, 12) + 5]
+    answer = bytes.fromhex("c00c 0001 0001 00000001 0004") + socket.inet_aton(sys.argv[1])
+    server.sendto(query[:2] + bytes.fromhex("8180 0001 0001 0000 0000") + question + answer, client)
+"""
+
+
+@pytest.fixture(autouse=True)
+def no_lab() -> Iterator[None]:
+    lab.down(NAME)
+    yield
+    lab.down(NAME)
+
+
+def must(cluster: Cluster, *argv: str) -> None:
+    code, envelope = cluster.change(*argv)
+    assert code == 0, envelope
+
+
+def problems(cluster: Cluster) -> list[str]:
+    done = cluster.scaler("status", "--cluster", NAME, "--output", "json", "--wait", "1m")
+    return [each["message"] for each in json.loads(done.out)["data"]["problems"]]
+
+
+def start_client(cluster: Cluster) -> None:
+    spec = json.dumps({"spec": {"nodeName": "n1", "terminationGracePeriodSeconds": 0}})
+    cluster.kubectl("run", "client", f"--image={images.BUSYBOX_TAG}", f"--overrides={spec}", "--", "sleep", "3600")
+    cluster.kubectl("wait", "--for=condition=Ready", "pod/client", "--timeout=50s")
+
+
+def succeeds_in_client(cluster: Cluster, script: str) -> bool:
+    """Run ``script`` in the client's namespaces, without the API."""
+    enter = 'nsenter --target "$(pgrep -fx "sleep 3600")" --mount --net sh -ec "$0"'
+    return cluster.hosts["n1"].exec(["sh", "-c", enter, script], check=False).status == 0
+
+
+def reserved_cpu(cluster: Cluster) -> dict[str, int]:
+    def thousandths(resources: dict[str, str]) -> int:
+        return int(resources["cpu"][:-1]) if resources["cpu"].endswith("m") else 1000 * int(resources["cpu"])
+
+    statuses = {name: node["status"] for name, node in cluster.nodes().items()}
+    return {name: thousandths(each["capacity"]) - thousandths(each["allocatable"]) for name, each in statuses.items()}
+
+
+def test_pods_of_a_new_cluster_reach_the_site_also_without_the_first_master(tmp_path: Path) -> None:
+    cluster = create_hosts(NAME, tmp_path, "--masters=3", "--workers=2", *PAIRS, "--set", "kube_proxy_mode=nftables")
+    site = str(cluster.hosts["lb1"].address)
+    cluster.hosts["lb1"].exec(["systemd-run", "python3", "-c", NAME_SERVER, site])
+    text = cluster.variables.read_text()
+    cluster.variables.write_text(text.replace('coredns_forward: ""', f"coredns_forward: {site}"))
+    must(cluster, "init")
+    must(cluster, "add-node", "n1", "n2")
+    assert_cluster_works(cluster)
+    start_client(cluster)
+    resolve = f"for _ in $(seq 10); do timeout 3 nslookup -type=a db.site.test. | grep -w {site}; done"
+    assert succeeds_in_client(cluster, resolve)
+    assert succeeds_in_client(cluster, f"echo | timeout 5 nc {address6(site)} 22 | grep ^SSH-")
+
+    cluster.hosts["n1"].exec(["sh", "-ec", "nft delete table ip pod_routes; ip route flush proto 197"])
+    assert_cluster_works(cluster, seconds=15)
+
+    must(cluster, "add-master", "m2", "m3")
+    assert reserved_cpu(cluster) == {"m1": 600, "m2": 600, "m3": 600, "n1": 200, "n2": 200}
+    assert problems(cluster) == []
+    cluster.hosts["m1"].kill()
+    assert within(60, lambda: succeeds_in_client(cluster, resolve), every=1)
+
+    cluster.hosts["m1"].power_on()
+    assert_cluster_works(cluster)
+    must(cluster, "remove-node", "n2")
+    assert "masquerade" not in cluster.hosts["n2"].exec(["nft", "list", "ruleset"]).out
+    assert_cluster_works(cluster)
+
+
+def test_a_cluster_of_the_release_changes_only_on_request(tmp_path: Path) -> None:
+    cluster = create_hosts(NAME, tmp_path / "state", "--workers=2")
+    with start(cluster, extract("9430495", tmp_path), "init") as process:
+        output, _ = process.communicate()
+    assert process.returncode == 0, output
+    must(cluster, "add-node", "n1")
+    assert reserved_cpu(cluster) == {"m1": 0, "n1": 0}
+    assert problems(cluster) == [naming("outside", "m1")]
+    with pytest.raises(AssertionError, match="from the pod on n1: no answer from lb1"):
+        assert_cluster_works(cluster, seconds=0)
+
+    cluster.variables.write_text(f"{cluster.variables.read_text()}cni_masquerade: true\nreserve_resources: true\n")
+    processes = [cluster.processes(name) for name in ("m1", "n1")]
+    ansible = str(Path(sys.executable).with_name("ansible-playbook"))
+    argv = [ansible, "-i", str(cluster.inventory), str(assets.PLAYBOOKS / "pod_routes.yml")]
+    run(argv, timeout=300, env={"ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")})
+    assert [cluster.processes(name) for name in ("m1", "n1")] == processes
+    # Without nft, the rules go into iptables.
+    cluster.hosts["n2"].exec(["rm", "/usr/sbin/nft"])
+    must(cluster, "add-node", "n2")
+    assert (problems(cluster), reserved_cpu(cluster)) == ([], {"m1": 0, "n1": 0, "n2": 200})
+    assert_cluster_works(cluster)
