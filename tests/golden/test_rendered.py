@@ -61,6 +61,7 @@ FILES = [
     "kube-lb/kube-lb.service",
     "nginx/nginx.conf",
     "routed/10-routed.conflist",
+    "routed/networkd.conf",
     "routed/pod-routes.service",
 ]
 CASES = [(file, minor) for file in FILES for minor in (AXES[file][1] if file in AXES else MINORS)]
