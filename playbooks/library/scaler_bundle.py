@@ -242,6 +242,9 @@ class Bundle(Staging):
             receipt["groups"] = [*receipt.get("groups", ()), *self.new_groups]
         record_files(receipt, changed, self.kept)
         record_units(receipt, self.units)
+        # Only a rollback of the run that installed the bundle may remove it.
+        first_claim = receipt.get("claim") or self.module.params["claim"]
+        receipt["first_run"] = receipt.get("first_run") or first_claim.get("run", "")
         # A run by hand has no claim. Then the claim of an unfinished scaler run stays.
         receipt["claim"] = self.module.params["claim"] or receipt.get("claim", {})
         write_receipt(self.receipt, receipt)

@@ -66,6 +66,8 @@ class Session(Runner):
     checked: set[str] = field(default_factory=set)
     # The machine ID of each host that preflight has probed.
     machine_ids: dict[str, str] = field(default_factory=dict)
+    # The probed hosts that may have a node of this cluster installed.
+    installed: set[str] = field(default_factory=set)
     # A load balancer that is down for the plan is left out of the run too.
     balancers_down: dict[str, ScalerError] = field(default_factory=dict)
     routes: Routes = field(default_factory=Routes)

@@ -96,6 +96,10 @@ def add_master(
     node_ip: NodeIp = "",
     allow_even: AllowEven = False,
     allow_untested: AllowUntested = False,
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
     prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     expect: Expect = None,
@@ -108,8 +112,8 @@ def add_master(
 
     No write fails meanwhile. Everything that can fail is tried before the host becomes a voting member of etcd;
     until then a failure is rolled back. Afterwards, run the same command again to continue. To go from one master
-    to three, give both hosts. For a host that is a master already, repair the load balancers' backends and the API
-    servers' --etcd-servers.
+    to three, give both hosts. A worker is drained first. For a host that is a master already, repair its Node, the
+    load balancers' backends and the API servers' --etcd-servers.
 
     Exit code 0: all hosts are masters. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
@@ -133,13 +137,16 @@ def add_master(
         from scaler.app.control_plane import add as use_case
         from scaler.app.workers.add import choose
 
+        drain = drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending)
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
         change_of(report).on_chosen_hosts(
             cluster,
             f"add-master {new.name if new else ' '.join(hosts)}",
             lambda known: choose(known, hosts, new, to_be="master"),
             lambda session, chosen: carry_out(
-                report, session, use_case.plan_masters(session, chosen, allow_even=allow_even, progress=report.say)
+                report,
+                session,
+                use_case.plan_masters(session, chosen, allow_even=allow_even, progress=report.say, drain=drain),
             ),
         )
 

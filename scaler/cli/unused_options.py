@@ -47,6 +47,11 @@ _IN_CLOUDS = (
         ("add-node", "add-master"),
         "it is for the hosts of self-managed clusters",
     ),
+    _Unused(
+        "--timeout --force --delete-emptydir-data --allow-pending",
+        ("add-master",),
+        "no worker of a managed cluster becomes a master",
+    ),
     _Unused("--allow-untested", ("add-master",), "masters of a managed cluster get no smoke tests"),
     _Unused(
         "--allow-untested",

@@ -20,6 +20,7 @@ class RowKind(StrEnum):
     VOTERS = "voters"
     ETCD_LIST = "etcd-list"
     BACKENDS = "backends"
+    NODES = "nodes"
 
 
 class MembershipRow(Value):
@@ -108,7 +109,8 @@ def table(
     # The order matters: the later rows of masters are compared with this row.
     rows += [listed] if serving is None else [MembershipRow(title="masters", hosts=_unique(serving))]
     rows += backends
-    rows += [] if nodes is None else [MembershipRow(title="control-plane Nodes", hosts=_unique(nodes))]
+    if nodes is not None:
+        rows.append(MembershipRow(title="control-plane Nodes", hosts=_unique(nodes), kind=RowKind.NODES))
     rows += [] if serving is None else [listed]
     return MembershipTable(rows=tuple(rows), learners=sum(m.learner for m in members))
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks, preflight
-from scaler.app.control_plane import balancer_checks, parity
+from scaler.app.control_plane import balancer_checks, parity, promotion
 from scaler.app.control_plane.down_hosts import with_down_host_hints
+from scaler.app.rejoins import RejoinFinder
 from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, UnreachableError
 from scaler.gateways import kube
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
     from scaler.install.masters import Group
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState
     from scaler.plan.membership import MembershipTable
     from scaler.plan.plan import ExistingNodes
@@ -43,6 +45,7 @@ class ClusterSnapshot(NamedTuple):
     existing: ExistingNodes
     build: MasterBuild
     findings: tuple[Finding, ...]
+    rejoins: dict[str, Rejoin]
 
 
 @with_down_host_hints
@@ -145,8 +148,11 @@ def _inspect_cluster(
     warnings = check_membership(table, cluster, {host.name for host in hosts}, {host.name for host in lost})
     listed = {host.name for host in getattr(cluster, becomes)}
     new = [host for host in hosts if host.name not in listed]
+    # On a host that already is a voting member or a backend, the components are expected to run.
+    runs = table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
     findings, network = [], networks.NetworkSnapshot()
     if becomes == "masters" and hosts:
+        promotion.must_be_possible(cluster, state, [host for host in new if host.name not in runs])
         away = [host.name for host in (*hosts, *lost)]
         network = networks.inspect(session, state, without=away, lost=lost if cluster.own_etcd else ())
     addition, build = running.addition_of(new), MasterBuild()
@@ -166,12 +172,15 @@ def _inspect_cluster(
             model=build.node_source.model if build.node_source else None,
             leftovers=build.leftovers,
         )
-    # On a host that already is a voting member or a backend, the components are expected to run.
-    runs = table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
+    finder = RejoinFinder(session, state, as_masters=True)
+    if becomes == "masters" and not cluster.settings.masters_from_reference:
+        without_role = {node.name for node in state.nodes if not node.is_master}
+        finder.inspect([h for h in new if h.name in session.installed | without_role], without_role=without_role)
+    findings += finder.findings
     findings = [f for f in findings if not (f.host in runs and f.check in preflight.IGNORED_ON_RUNNING_HOSTS)]
     warnings += [*build.warnings, *network.warnings, *preflight.must_pass(findings), *running.check(addition)]
     existing = network._replace(profile=running.profile).existing_nodes
-    return ClusterSnapshot(state, table, tuple(warnings), existing, build, tuple(findings))
+    return ClusterSnapshot(state, table, tuple(warnings), existing, build, tuple(findings), finder.rejoins)
 
 
 def check_membership(
@@ -183,6 +192,7 @@ def check_membership(
     """
     wanted = {True: {h.name for h in cluster.etcd}, False: {h.name for h in cluster.masters}}
     problems, warnings = [], []
+    hint = "finish or undo the earlier change first (the same command again finishes it)"
     for row in table.rows:
         foreign = sorted(set(row.hosts) - wanted[row.of_etcd] - {*new, *leaving})
         lacking = sorted(wanted[row.of_etcd] - set(row.hosts) - set(leaving))
@@ -194,9 +204,11 @@ def check_membership(
             warnings.append(f"{row.title}: {', '.join(lacking)} is missing; this run adds it")
         elif lacking:
             problems.append(f"{row.title}: {', '.join(lacking)} is missing")
+            if row.kind is RowKind.NODES and len(problems) == 1:
+                hint = f"repair the Node first: scaler add-master {' '.join(lacking)}"
     if problems:
         raise PreflightError(
             "the cluster does not match its inventory:\n" + "\n".join(problems),
-            hint="finish or undo the earlier change first (the same command again finishes it); nothing was changed",
+            hint=f"{hint}; nothing was changed",
         )
     return warnings

@@ -43,7 +43,9 @@ def prepare(
     staying = removal.without(session, lost) if lost else session
     try:
         added = (
-            None if is_master else add.plan_new_masters(staying, [new], allow_even=True, progress=progress, lost=lost)
+            None
+            if is_master
+            else add.plan_new_masters(staying, [new], allow_even=True, progress=progress, lost=lost, drain=drain)
         )
     except (GuardError, PreflightError) as e:
         # No master is added beside one that is unhealthy, but that one can be removed.

@@ -183,14 +183,25 @@ def _depended_on(context: StepContext) -> dict[str, str]:
 def _not_ours(context: StepContext, node: Node) -> str:
     """Return why the node may not be deleted; empty if it belongs to this run and is cordoned."""
     owner = node.metadata.annotations.get(RUN_ANNOTATION, "")
+    if not owner and node.name in context.plan.rejoins and _is_unchanged(context, node):
+        return ""
     if not context.is_ours(owner, node.name):
         return f"its node belongs to run {owner}" if owner else "its node has joined, or scaler did not create it"
     return "" if node.spec.unschedulable else f"its node is schedulable; to remove it: scaler remove-node {node.name}"
 
 
+def _is_unchanged(context: StepContext, node: Node) -> bool:
+    """Return whether the Node of a worker that was to become a master is still that of a worker."""
+    return context.plan.adds_to == "masters" and not node.is_master
+
+
 def _other_claim(context: StepContext, host: Host) -> str:
     """Return which other run installed files on ``host``; empty if none did or the host does not answer."""
-    for path in RECEIPTS:
+    receipts = RECEIPTS
+    if host.name in context.plan.rejoins:
+        # What was installed before has the claim of an earlier run, and no rollback removes it.
+        receipts = RECEIPTS[1:] if host.name in context.plan.hosts_of("installs-member") else ()
+    for path in receipts:
         # The learner and the Node of a host that is permanently lost can still be removed.
         with suppress(ScalerError, ValueError):
             result = context.ssh.run(host, ["cat", path])

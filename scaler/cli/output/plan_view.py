@@ -140,6 +140,7 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
                 before = {host.name for host in groups[name]} - joining | (leaving if name == group else set())
                 after = before - leaving | joining
                 yield f"{'etcd members' if name == 'etcd' else name} {len(before)} {arrow} {len(after)}"
+            yield from _promoted_workers(plan, cluster, arrow)
             leaves_too = group == "masters" and any(host.name in leaving for host in cluster.loadbalancers)
             if plan.batches("adds-balancer") or (leaves_too and not plan.without_api):
                 yield _balancer_count(plan, cluster, arrow)
@@ -149,6 +150,13 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
                 if plan.is_rolling or plan.databases
                 else "no host joins or leaves"
             )
+
+
+def _promoted_workers(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
+    workers = {host.name for host in cluster.working()}
+    staying = workers - {host.name for host in plan.joining}
+    if plan.adds_to == "masters" and staying != workers:
+        yield f"workers {len(workers)} {arrow} {len(staying)}"
 
 
 def _balancer_count(plan: Plan, cluster: Cluster, arrow: str) -> str:

@@ -35,16 +35,16 @@ if TYPE_CHECKING:
 def move(
     cluster: Cluster, hosts: Iterable[Host], group: str, *, write: bool = True, entry: NewEntry | None = None
 ) -> str:
-    """Move ``hosts`` from standby to ``group``; return the new digest. Without ``write``, only check the change.
+    """Move ``hosts`` from standby, or a new master from the workers, to ``group``; return the new digest.
 
     If etcd is stacked (runs on the masters), a new master is also added to the group etcd. Raises InputError if the
     file was changed since it was read, or if a host is on standby there without being written by its own name.
-    ``entry`` is for the inventory of another tool.
+    ``entry`` is for the inventory of another tool. Without ``write``, only check the change.
     """
     hosts, known = list(hosts), cluster.hosts()
     groups = [group, "etcd"] if group == "masters" and cluster.own_etcd else [group]
     groups += ["loadbalancers"] if group == "masters" and cluster.settings.masters_are_loadbalancers else []
-    masters, standby = cluster.group_name("masters"), cluster.group_name("standby")
+    masters, workers, standby = map(cluster.group_name, ("masters", "workers", "standby"))
 
     usual = _usual_connection(known.values())
 
@@ -57,7 +57,10 @@ def move(
     def change(file: File, original: File) -> Wanted:
         wanted = {}
         for host, (name, variables) in zip(hosts, entries, strict=True):
-            _is_written(cluster, file, original, host, ["standby"])
+            promoted = group == "masters" and workers in file.groups_of(name) and masters not in file.groups_of(name)
+            _is_written(cluster, file, original, host, ["standby", "workers"] if promoted else ["standby"])
+            if promoted:
+                _part(file, name, {workers}, {workers, standby}, _place(cluster, file, "standby"))
             places = [_place(cluster, file, each) for each in groups]
             # A group with the child group masters gets the hosts from there.
             places[1:] = [place for place in places[1:] if masters not in file.keys((*place[:-1], "children"))]

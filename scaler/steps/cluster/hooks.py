@@ -48,7 +48,9 @@ class HooksBefore(_RunHooks):
         return dict(_run(context, self.action, hosts))
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Run the hooks that undo it."""
+        """Run the hooks that undo it; not undo-add for a host that stays a member, since it may delete the machine."""
+        if self.action == "before-add" and context.was_member(host):
+            return
         HooksAfter(UNDO[self.action]).apply(context, [host])
 
 

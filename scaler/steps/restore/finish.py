@@ -98,7 +98,7 @@ def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
     for host in without(cluster.working(), nodes):
         yield host.name, f"it is a worker, but the data has no Node for it: scaler add-node {host.name}"
     for host in without(cluster.masters if cluster.settings.masters_are_nodes else (), nodes):
-        yield host.name, "it is a master, but the data has no Node for it; run there: systemctl restart kubelet"
+        yield host.name, f"it is a master, but the data has no Node for it: scaler add-master {host.name}"
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     for name, node in nodes.items():
         if name not in listed:

@@ -147,6 +147,8 @@ class AddEntries:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the entries; another new host that has failed too needs no change."""
+        if context.was_member(host):
+            return
         failures = _remove_entries(context, [host])
         new = {each.name for each in context.plan.hosts} - {host.name}
         if left := [f"{name}: {why}" for name, why in failures.items() if name not in new]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -22,6 +24,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 REMOVAL = "worker_remove.yml"
+_RECEIPT = "/var/lib/scaler/worker.json"
 
 
 @dataclass
@@ -55,10 +58,23 @@ class InstallNode:
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Stop the units and restore the host's previous state."""
+        """Stop the units and restore the host's previous state; a node that was installed before stays."""
+        if _was_installed_before(context, host):
+            context.warn(f"{host.name} was installed as a node before this run: its files and services stay")
+            return
         variables = {host.name: {"scaler_pod_networks": pod_networks(context)}}
         if failures := run_playbook(context, REMOVAL, "workers", [host], variables):
             raise StepError(f"{host.name} could not be cleaned: {failures[host.name]}")
+
+
+def _was_installed_before(context: StepContext, host: Host) -> bool:
+    """Return whether another run first installed the node; the plan cannot know that of a host that was off."""
+    result = context.ssh.run(host, ["cat", _RECEIPT])
+    first_run = ""
+    with suppress(ValueError):
+        receipt = json.loads(result.out)
+        first_run = receipt.get("first_run") or receipt.get("claim", {}).get("run", "")
+    return not context.is_ours(first_run, host.name) if first_run else host.name in context.plan.rejoins
 
 
 def _claim(context: StepContext, host: Host) -> dict[str, str]:

@@ -80,7 +80,8 @@ class JoinNetwork:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the objects that were created for the host; what is stored on its Node is deleted with the Node."""
-        cni.driver_for(context.cluster.settings.cni).unjoin(_clients(context), host)
+        if not context.was_member(host):
+            cni.driver_for(context.cluster.settings.cni).unjoin(_clients(context), host)
 
 
 JOIN_NETWORK = JoinNetwork()

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
+from scaler.errors import StepError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import WebhookError, csrs, nodes, resources
 from scaler.gateways.kube.watch import Watcher
@@ -15,9 +16,12 @@ from scaler.install.installer import node_installer
 from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
+from scaler.model.rejoin import ABSENT, BEFORE_ANNOTATION, CORDONED, SCHEDULABLE, Rejoin, overlaps
+from scaler.model.state import Node
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps import send_ahead
+from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.workers import startup_taint
 from scaler.steps.workers.keep_out import keep_out
 from scaler.steps.workers.readiness import watched_nodes
@@ -50,6 +54,8 @@ class RegisterNodes:
         if _needs_cidr(plan, settings):
             lines.append(f"Wait until the node has a pod CIDR from {settings.pod_cidr}.")
         lines += [f"{name} gets the pod CIDR {cidr}." for name, cidr in node_installer(plan).pod_cidrs.items()]
+        if plan.rejoins:
+            lines.append("Keep a Node that exists: cordon it, and give a master's Node its role and taints.")
         for host in plan.hosts:
             words = _marks(plan, settings, host).words
             lines += [f"Set on the Node {host.name}: {', '.join(words)}."] if words else []
@@ -61,7 +67,13 @@ class RegisterNodes:
         found = nodes(context.kube, names)
         existing = {node.name for node in found}
         missing = [host for host in hosts if host.name not in existing]
-        send_ahead.start_for_nodes(context, missing)
+        # First the Nodes that bring their pod CIDRs, so that the controller manager gives these to no other.
+        missing.sort(key=lambda host: not _kept_cidrs(context.plan, host))
+        _kept_cidrs_must_be_free(context, missing)
+        send_ahead.start_for_nodes(context, [host for host in missing if host.name not in context.plan.rejoins])
+        for host in hosts:
+            if host.name in existing and host.name in context.plan.rejoins:
+                context.kube.retry_changed(partial(_take_over, context, host))
         # A run that was killed may have left its smoke-test namespace. Its tokens expire by themselves.
         runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in found} - {""}
         context.kube.delete(resources.NAMESPACES, [verification_namespace(run) for run in sorted(runs)])
@@ -85,9 +97,16 @@ class RegisterNodes:
         return dict.fromkeys(without, why)
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Delete the Node, if it has this run's annotation, its pending certificate requests, and what was sent."""
+        """Delete the Node, if it has this run's annotation, its pending certificate requests, and what was sent.
+
+        A Node that existed before the join stays, and is schedulable again if it was so then.
+        """
         found = nodes(context.kube, [host.name])
         ours = [n.name for n in found if context.is_ours(n.metadata.annotations.get(RUN_ANNOTATION, ""), host.name)]
+        if ours and (before := found[0].metadata.annotations.get(BEFORE_ANNOTATION, ABSENT)) != ABSENT:
+            context.kube.uncordon(ours if before == SCHEDULABLE else ())
+            context.kube.annotate(ours, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
+            ours = []
         context.kube.delete(resources.NODES, ours)
         if ours or not found:
             keep_out(context, [host])
@@ -95,6 +114,41 @@ class RegisterNodes:
             left = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and is_from(csr, host.name, token)]
             context.kube.delete(resources.CSRS, left)
         send_ahead.undo(context, host)
+
+
+def _kept_cidrs(plan: Plan, host: Host) -> tuple[str, ...]:
+    return plan.rejoins.get(host.name, Rejoin()).kept_cidrs
+
+
+def _kept_cidrs_must_be_free(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Raise StepError if a Node has got a host's pod CIDR since the plan; the API server would accept it twice."""
+    kept = [cidr for host in hosts for cidr in _kept_cidrs(context.plan, host)]
+    for node in nodes(context.kube) if kept else ():
+        for cidr in node.spec.pod_cidrs:
+            if overlaps(cidr, kept):
+                raise StepError(f"{node.name} has got the pod CIDR {cidr} meanwhile", hint="run the same command again")
+
+
+def _take_over(context: StepContext, host: Host) -> None:
+    """Cordon an existing Node, record its state, and give it the role of a master if it needs that, in one write."""
+    body = context.kube.find(resources.NODES, host.name)
+    if body is None:
+        raise StepError(f"the Node {host.name} was deleted during the run", hint="run the same command again")
+    node = Node.model_validate(body)
+    annotations = {RUN_ANNOTATION: context.run, LEAVING_ANNOTATION: None}
+    if RUN_ANNOTATION not in node.metadata.annotations:
+        annotations[BEFORE_ANNOTATION] = CORDONED if context.plan.rejoins[host.name].stays_cordoned else SCHEDULABLE
+    metadata = {"annotations": annotations, "resourceVersion": body["metadata"]["resourceVersion"]}
+    spec: dict[str, Any] = {"unschedulable": True}
+    if context.is_master(host) and not node.is_master:
+        # A master is in no pool.
+        of_pool = labels_and_taints(context.cluster.settings.pools, host.pool, None)
+        marks = _all_marks(context, host)
+        metadata["labels"] = dict.fromkeys(of_pool.labels) | marks.labels
+        replaced = {taint.key for taint in of_pool.taints} | {taint.key for taint in marks.taints}
+        spec["taints"] = [taint for taint in body["spec"].get("taints") or () if taint["key"] not in replaced]
+        spec["taints"] += [taint.model_dump(exclude_defaults=True) for taint in marks.taints]
+    context.kube.patch(resources.NODES, host.name, {"metadata": metadata, "spec": spec})
 
 
 def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> list[str]:
@@ -120,14 +174,23 @@ def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
     return node_installer(plan).marks | plan.marks.get(host.name, Marks()) | Marks.model_validate(given)
 
 
+def _all_marks(context: StepContext, host: Host) -> Marks:
+    """Return ``_marks`` with those of a master, unless the plan has taken these from the other masters."""
+    plan, settings = context.plan, context.cluster.settings
+    marks = _marks(plan, settings, host)
+    if context.is_master(host) and host.name not in plan.marks:
+        marks |= node_installer(plan).master_marks(settings)
+    return marks
+
+
 def _node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
     installer, settings = node_installer(context.plan), context.cluster.settings
     spec: dict[str, Any] = {"unschedulable": not (tainted or _runs_operator(context.plan, settings))}
-    if cidrs := installer.pod_cidrs.get(host.name):
+    if cidrs := ",".join(_kept_cidrs(context.plan, host)) or installer.pod_cidrs.get(host.name):
         spec |= {"podCIDR": cidrs.split(",")[0], "podCIDRs": cidrs.split(",")}
-    marks = _marks(context.plan, settings, host)
-    if context.is_master(host):
-        marks |= installer.master_marks(settings)
+    marks = _all_marks(context, host)
+    if host.name in context.plan.rejoins:
+        marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})
     if tainted:
         marks |= Marks(taints=(startup_taint.TAINT,))
     if marks.taints:

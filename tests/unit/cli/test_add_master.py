@@ -87,7 +87,7 @@ def test_an_even_number_is_unsafe_unless_it_is_wanted(plane: FakeControlPlane) -
     [
         (["m9"], "m9 is not in"),
         (["lb1"], "lb1 is one of the loadbalancers"),
-        (["w1"], "it cannot become a master"),
+        (["lb1"], "it cannot become a master"),
         (["m2", "m2"], "name m2 is given twice"),
         (["10.0.0.2"], "the node needs a name"),
     ],

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 HOST = "--name --user --port --key --node-ip"
 DRAIN = "--timeout --force --delete-emptydir-data --allow-pending --ignore-daemonsets"
 POOL = "--pool --autoscaler --rollback --verify"
+PROMOTION = "--timeout --force --delete-emptydir-data --allow-pending"
 NEW = "--prepare --commit --allow-untested"
 # For each kind and command line, the options that are used, that get a warning, and that are refused.
 OPTIONS = {
@@ -65,8 +66,8 @@ OPTIONS = {
         NEW,
         "--workers --partial",
     ),
-    ("own", "add-master w6"): (f"--name --allow-even {NEW}", "--user --port --key", "--node-ip"),
-    ("cloud", "add-master i-1"): ("--allow-even", f"{HOST} {NEW}", ""),
+    ("own", "add-master w6"): (f"--name --allow-even {NEW} {PROMOTION}", "--user --port --key", "--node-ip"),
+    ("cloud", "add-master i-1"): ("--allow-even", f"{HOST} {NEW} {PROMOTION}", ""),
     ("own", "runs resume"): ("--allow-untested --commit", "", ""),
     ("cloud", "runs resume"): ("--allow-untested", "--commit", ""),
     ("own", "runs rollback 1"): ("--commit", "", ""),

@@ -1,0 +1,46 @@
+"""Plan the drain of workers that become masters."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app.leaving_hosts import must_be_same
+from scaler.engine.pod_evictions import check_drain
+from scaler.errors import PreflightError
+from scaler.plan.recipes import add_master
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState
+    from scaler.plan.plan import Drain, Plan
+
+
+def must_be_possible(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> None:
+    """Refuse workers of an adopted cluster: the node of a master has other files there, or does not exist."""
+    listed = {host.name for host in cluster.working()}
+    workers = [host.name for host in hosts if host.name in listed or add_master.has_worker_node(host, cluster, state)]
+    if workers and cluster.settings.masters_from_reference:
+        raise PreflightError(
+            f"{', '.join(workers)}: a worker of an adopted cluster cannot become a master while it is a node",
+            hint=f"run the same command again after: scaler remove-node {' '.join(workers)}",
+        )
+
+
+def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain) -> Plan:
+    """Return ``plan`` with the pods of the workers that it drains; raises PreflightError if ``drain`` forbids that."""
+    names = plan.hosts_of("drains")
+    if not names:
+        return plan
+    identities = must_be_same(session, state, [plan.host(name) for name in names], group="workers")
+    forecast = check_drain(session, state, names, drain)
+    warnings = [f"{name} is a worker: it is drained, and gets the role and the taints of a master" for name in names]
+    others = [node for node in state.nodes if node.name not in names and node.takes_pods]
+    if not (others or session.cluster.settings.master_is_worker):
+        warnings.append("no node is left that takes pods")
+    warnings += [*plan.warnings, *forecast.warnings]
+    return plan.model_copy(
+        update={"drain": drain, "identities": identities, "pods": tuple(forecast.pods), "warnings": tuple(warnings)}
+    )

@@ -1,0 +1,40 @@
+"""Read the node that is installed on a host."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pydantic import Field
+
+from scaler.facts import credentials, node_parts
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host, Settings
+
+
+class InstalledNode(Value):
+    """The claim in scaler's receipt, the kubelet's API server, and the pod CIDRs in the CNI's file and on bridges."""
+
+    claim: dict[str, str] = Field(default={})
+    server: str = ""
+    configured: tuple[str, ...] = ()
+    on_bridges: tuple[str, ...] = ()
+
+
+def read(ssh: Ssh, host: Host) -> InstalledNode:
+    """Return what ``host`` has of a node."""
+    return host_script.read(ssh, host, "rejoin.read", {}, InstalledNode, failed="its pod network cannot be read")
+
+
+def has_own_kubelet(ssh: Ssh, host: Host, settings: Settings) -> bool:
+    """Return whether ``host`` has a kubelet, of any installer, with credentials for its name in this cluster."""
+    parts = node_parts.inspect(ssh, host)
+    if not parts.units:
+        return False
+    admin = kubeconfig.read(settings.admin_kubeconfig)
+    found = credentials.inspect(ssh, host, parts, credentials.ClusterIdentity(admin.ca.decode(), admin.server))
+    return found.is_of_cluster and bool(credentials.certificates_of(ssh, host, parts, f"system:node:{host.name}"))

@@ -1,0 +1,90 @@
+"""Read which pod CIDRs and API endpoint a node's host uses, and bring them in line with its Node."""
+
+import contextlib
+import glob
+import os
+import re
+import shutil
+import signal
+import subprocess
+from ipaddress import ip_interface, ip_network
+from typing import Dict, List, Sequence
+
+from scaler.facts.scripts.common import SERVER, SYSTEM_PATH, Json, claims, link, output, read_text, small_text
+
+# The kubelet's kubeconfig in each of scaler's profiles.
+KUBECONFIGS = ("/var/lib/kubelet/kubeconfig", "/var/lib/kubelet/kubelet.kubeconfig")
+
+
+def addresses(*argv: str) -> List[str]:
+    """Return the addresses, with their prefixes, that a command of ip lists."""
+    return re.findall(r"inet6? (\S+/\d+)", output(*argv, required=True))
+
+
+def bridges() -> Dict[str, List[str]]:
+    """Return the addresses of each bridge that a CNI plugin makes."""
+    names = {"cni0", *re.findall(r'"bridge"\s*:\s*"([^"]+)"', cni_configuration())}
+    return {name: addresses("ip", "-o", "addr", "show", "dev", name) for name in sorted(names)}
+
+
+def cni_configuration() -> str:
+    """Return the file that the container runtime uses: the first one."""
+    paths = [path for path in glob.glob("/etc/cni/net.d/*") if path.endswith((".conf", ".conflist", ".json"))]
+    return small_text(min(paths)) if paths else ""
+
+
+def sandboxes() -> Dict[int, List[str]]:
+    """Return the addresses of each pod with a network of its own, by the process of its sandbox."""
+    found = {}
+    for process in glob.glob("/proc/[0-9]*"):
+        if read_text(process + "/comm").strip() != "pause" or "kubepods" not in read_text(process + "/cgroup"):
+            continue
+        if link(process + "/ns/net") != link("/proc/self/ns/net"):
+            pid = os.path.basename(process)
+            found[int(pid)] = addresses("nsenter", "--target", pid, "--net", "ip", "-o", "addr", "show", "dev", "eth0")
+    return found
+
+
+def read() -> Json:
+    """Return the claim of the node's receipt, the kubelet's API endpoint, and the pod CIDRs in files and in use."""
+    on_bridges = [str(ip_interface(each).network) for own in bridges().values() for each in own]
+    servers = [server for path in KUBECONFIGS for server in SERVER.findall(small_text(path))]
+    return {
+        "claim": claims().get("worker", {}),
+        "server": servers[0] if servers else "",
+        "configured": re.findall(r'"subnet"\s*:\s*"([0-9a-fA-F.:]+/\d+)"', cni_configuration()),
+        "on_bridges": on_bridges,
+    }
+
+
+def reset_pod_network(node_cidrs: Sequence[str], pod_networks: Sequence[str]) -> Json:
+    """Delete the bridges, and terminate the sandboxes, that have a pod address outside ``node_cidrs``.
+
+    The kubelet then stops the containers of these pods, and starts them in new sandboxes; their volumes stay.
+    """
+
+    def is_stray(text: str) -> bool:
+        address = ip_interface(text).ip
+        own = [network for network in map(ip_network, node_cidrs) if network.version == address.version]
+        of_pods = any(address in ip_network(network) for network in pod_networks)
+        return bool(own) and of_pods and not any(address in network for network in own)
+
+    for name, own in bridges().items():
+        if any(map(is_stray, own)):
+            subprocess.run(["ip", "link", "delete", name], check=True, env={"PATH": SYSTEM_PATH})
+    stray = [pid for pid, own in sandboxes().items() if any(map(is_stray, own))]
+    for pid in stray:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    return {"restarted": len(stray)}
+
+
+def move_kubelet(server: str) -> Json:
+    """Write ``server`` into the kubeconfig that the kubelet wrote at its first start."""
+    for path in filter(os.path.isfile, KUBECONFIGS):
+        text = SERVER.sub("server: " + server, read_text(path))
+        shutil.copy2(path, path + ".new")
+        with open(path + ".new", "w", encoding="utf-8") as file:
+            file.write(text)
+        os.replace(path + ".new", path)
+    return {}

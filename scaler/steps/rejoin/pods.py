@@ -1,0 +1,106 @@
+"""Bring the pods that a host runs already in line with its Node."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers import cni
+from scaler.errors import StepError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import nodes, pods, resources
+from scaler.gateways.ssh import host_script
+from scaler.gateways.timeouts import limit_text
+from scaler.model.base import Value
+from scaler.model.node_marks import marks_of
+from scaler.plan.drain.scheduling import tolerates
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.model.pods import Pod
+    from scaler.model.state import Node
+    from scaler.steps.base import Failures, StepContext
+
+_DELETE_SECONDS = 90.0
+# The agent of a CNI installs its configuration there.
+_CNI_DIRECTORY = "/etc/cni/net.d"
+
+
+class DeleteDaemonPods(FixedDescription, NoUndo):
+    """Ensure that the CNI's agent has read the Node, which it does at its start, and that a master's taints hold."""
+
+    title = "Delete outdated pods of DaemonSets"
+    description = (
+        "Restart the CNI's pod on the node, if it has one.",
+        "On a master, delete the pods of DaemonSets that do not tolerate its taints.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Delete the pods, and wait until the CNI's old agents have ended."""
+        return failures_on(hosts, lambda host: _delete_outdated(context, host))
+
+
+def _delete_outdated(context: StepContext, host: Host) -> None:
+    taints = marks_of(_read_node(context, host)).taints if context.is_master(host) else ()
+    agents = set()
+    for pod in pods.on_node(context.kube, host.name):
+        if not (pod.owner and pod.owner.kind == "DaemonSet"):
+            continue
+        if _is_cni_agent(pod):
+            agents.add(pod.metadata.uid)
+        elif all(tolerates(pod, taint) for taint in taints):
+            continue
+        context.kube.delete(resources.PODS, [pod.metadata.name], namespace=pod.metadata.namespace)
+
+    def remaining() -> list[str]:
+        return [pod.key for pod in pods.on_node(context.kube, host.name) if pod.metadata.uid in agents]
+
+    if agents and (left := wait_while(context.clock, remaining, timeout=_DELETE_SECONDS, every=0.5)):
+        raise StepError(
+            f"{', '.join(left)} did not terminate in {limit_text(_DELETE_SECONDS)}",
+            hint=f"run on {host.name}: journalctl -u kubelet -n 50",
+        )
+
+
+def _is_cni_agent(pod: Pod) -> bool:
+    paths = [volume.host_path.get("path", "") for volume in pod.spec.volumes if volume.host_path]
+    return any(path.startswith(_CNI_DIRECTORY) for path in paths)
+
+
+class _Reset(Value):
+    restarted: int
+
+
+class ResetPodNetwork(FixedDescription, NoUndo):
+    """Ensure that no bridge and no pod of the host has a pod address outside the Node's pod CIDRs."""
+
+    title = "Reset the pod network"
+    description = ("Delete a bridge with another pod CIDR than the Node's, and restart its pods; their volumes stay.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Reset all hosts in parallel; one that the plan has not read, only if the CNI always uses the Node's CIDR."""
+        if not cni.driver_for(context.cluster.settings.cni).needs_pod_cidr:
+            hosts = [host for host in hosts if host.name in context.plan.rejoins]
+
+        def reset(host: Host) -> None:
+            cidrs = _read_node(context, host).spec.pod_cidrs
+            request = {"node_cidrs": cidrs, "pod_networks": context.cluster.settings.pod_networks}
+            failed = "its pod network cannot be reset"
+            done = host_script.read(context.ssh, host, "rejoin.reset_pod_network", request, _Reset, failed=failed)
+            if done.restarted:
+                context.say(f"{host.name}: pods that restart in {', '.join(cidrs)}: {done.restarted}")
+
+        return failures_on(hosts, reset)
+
+
+def _read_node(context: StepContext, host: Host) -> Node:
+    found = nodes(context.kube, [host.name])
+    if not found:
+        raise StepError(f"the Node {host.name} was deleted during the run", hint="run the same command again")
+    return found[0]
+
+
+DELETE_DAEMON_PODS = DeleteDaemonPods()
+RESET_POD_NETWORK = ResetPodNetwork()
