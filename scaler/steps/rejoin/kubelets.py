@@ -35,7 +35,7 @@ class MoveKubelets(FixedDescription, NoUndo):
         def move(host: Host) -> None:
             request = {"server": f"https://{cluster.settings.endpoint_for(host, master=host.name in masters)}"}
             failed = "the kubelet's kubeconfig cannot be written"
-            host_script.read(context.ssh, host, "rejoin.move_kubelet", request, Value, failed=failed)
+            host_script.read(context.ssh, host, "rejoin.node.move_kubelet", request, Value, failed=failed)
             if host.name in masters and cluster.settings.loadbalancer == "local":
                 units.stop(context, host, "kube-lb.service")
 

@@ -1,0 +1,1 @@
+"""Scripts for hosts that run as nodes before they join."""
