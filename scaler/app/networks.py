@@ -90,6 +90,15 @@ def inspect(
     )
 
 
+def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) -> NetworkSnapshot:
+    """Like ``inspect``, with the kube-proxy mode and the profile of ``hosts``, which need no Node, if they run."""
+    kubelets: list[running.Running] = []
+    proxy = _first_mode(session, hosts[:_AT_ONCE], {}, [], kubelets)
+    if not (proxy and kubelets):
+        return inspect(session, state)
+    return _like_nodes(NetworkSnapshot(network(session), proxy), kubelets)
+
+
 def inspect_workers(session: Session) -> NetworkSnapshot:
     """Read the kube-proxy mode, the profile and the features from the first workers, without the API."""
     kubelets: list[running.Running] = []

@@ -94,6 +94,8 @@ def inspect(  # noqa: PLR0913 - all but three are named
             facts, clock = probed[host.name]
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
             subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model), of_site)
+            if subject.ours or (facts.leftovers and not facts.receipt and session.cluster.settings.adopted):
+                session.installed.add(host.name)
             found = preflight.examine(subject, prepare=session.may_prepare)
             if checks := {finding.check for finding in found if finding.preparation}:
                 # A package may be the runtime, whose version is known only afterwards.

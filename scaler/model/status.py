@@ -50,6 +50,8 @@ class NodeSnapshot(Value):
     refused_why: str = ""
     deleting: bool = False
     finalizers: tuple[str, ...] = ()
+    # The address of each pod that lies outside the Node's pod CIDRs.
+    stray_pods: dict[str, str] = Field(default={})
 
 
 class MasterSnapshot(Value):

@@ -259,6 +259,7 @@ def _nodes(status: Status) -> Iterator[Problem]:
             )
             continue
         yield from _addresses(node, master=node.name in masters)
+        yield from _stray_pods(node, master=node.name in masters)
         if not node.ready:
             advice = "run there: journalctl -u kubelet -n 50"
             if node.name in status.not_moved:
@@ -305,6 +306,18 @@ def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
         )
 
 
+def _stray_pods(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
+    if node.stray_pods:
+        (pod, address), *others = node.stray_pods.items()
+        more = f" and {len(others)} more" if others else ""
+        command = f"scaler add-master {node.name}" if master else _add_node(node)
+        yield Problem(
+            message=f"node {node.name} has pods outside its pod CIDR {node.pod_cidr}, which other nodes cannot reach: "
+            f"{pod} ({address}){more}",
+            next=f"repair it: {command}",
+        )
+
+
 def _requests(node: NodeSnapshot) -> Iterator[Problem]:
     if node.serving_request:
         yield Problem(
@@ -330,7 +343,7 @@ def _requests(node: NodeSnapshot) -> Iterator[Problem]:
 def _inventory(status: Status) -> Iterator[Problem]:
     masters, foreign = {master.name for master in status.masters}, set(status.foreign_nodes)
     for name in status.missing_nodes:
-        of_master = f"restart the kubelet there, which registers it; or remove it: scaler remove-master {name}"
+        of_master = f"scaler add-master {name}, or remove it: scaler remove-master {name}"
         yield Problem(
             node=name,
             kind="missing",

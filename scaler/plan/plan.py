@@ -15,6 +15,7 @@ from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
 from scaler.model.preparation import Preparation
+from scaler.model.rejoin import Rejoin
 from scaler.model.upgrade import Upgrade
 from scaler.model.worker_model import WorkerModel
 from scaler.plan.candidates import Candidates, Effect
@@ -262,6 +263,8 @@ class Plan(AnyPlan):
     sizing: Sizing | None = None
     # The labels and taints that joining Nodes get, or that are saved from leaving Nodes.
     marks: dict[NodeName, Marks] = Field(default={})
+    # The hosts that run as nodes of the cluster before they join.
+    rejoins: dict[NodeName, Rejoin] = Field(default={}, exclude_if=lambda hosts: not hosts)
     # The next three fields are for adopted clusters.
     from_model: FromModel | None = None
     from_master: FromMaster | None = None

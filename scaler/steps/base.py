@@ -107,6 +107,11 @@ class StepContext(RunContext):
         """Return whether etcd runs on the masters, one member each, and not on its own hosts."""
         return self.cluster.own_etcd
 
+    def was_member(self, host: Host) -> bool:
+        """Return whether ``host`` joins again without a removal before; what other hosts have for it is not undone."""
+        members = (*self.cluster.masters, *self.cluster.workers)
+        return host.name in self.plan.rejoins and any(host.name == member.name for member in members)
+
     def is_master(self, host: Host) -> bool:
         """Return whether ``host`` is a master, or becomes one by this plan."""
         joins = self.plan.adds_to == "masters" and any(host.name == other.name for other in self.plan.hosts)

@@ -45,6 +45,13 @@ class FakeMachine:
     proxy_mode: str = "iptables"
     proxy_scheduler: str = ""
     restarted: Callable[[], SshResult] = lambda: SshResult(0, "", "")
+    # The pod CIDRs of its bridge, and the server in its kubelet's kubeconfig.
+    bridge: list[str] = field(default_factory=list)
+    kubelet_server: str = ""
+
+    def installed_node(self) -> SshResult:
+        claim = json.loads(self.files.get("/var/lib/scaler/worker.json", "{}")).get("claim", {})
+        return SshResult(0, json.dumps({"claim": claim, "server": self.kubelet_server, "on_bridges": self.bridge}), "")
 
     def listed(self, path: str) -> SshResult:
         names = [each.removeprefix(f"{path}/") for each in self.files if each.startswith(f"{path}/")]
@@ -136,6 +143,14 @@ class FakeSsh:
                 return machine.restarted()
             case [_, "-", "running.read"]:
                 return machine.runs()
+            case [_, "-", "rejoin.node.read"]:
+                return machine.installed_node()
+            case [_, "-", "rejoin.node.reset_pod_network"]:
+                machine.bridge = [cidr for cidr in machine.bridge if cidr in request_of(stdin)["node_cidrs"]]
+                return SshResult(0, '{"restarted": 0}', "")
+            case [_, "-", "rejoin.node.move_kubelet"]:
+                machine.kubelet_server = request_of(stdin)["server"]
+                return SshResult(0, "{}", "")
             case [_, "--version"]:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
             case [_, "-", "probe.read" | "system.read"]:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, dns_spread, preflight
-from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients
+from scaler.app.control_plane import addition, balancer_checks, balancer_files, etcd_clients, master_nodes, promotion
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.load_balancers.checks import with_checks
 from scaler.errors import InputError, PreflightError
 from scaler.plan import file_sources
 from scaler.plan import membership as rows
 from scaler.plan.membership import RowKind
+from scaler.plan.plan import Drain
 from scaler.plan.recipes import add_etcd, add_master, member_lists
 from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.plan.refused import must_be_possible
@@ -48,6 +49,10 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     with balancer_checks.as_preflight_error():
         table = membership.inspect(context, everywhere=False, configured=True)
         others = tuple(row for row in table.rows if row.kind not in member_lists.KINDS)
+        if change == "add-master":
+            # A missing Node is repaired below, or by a later command if its master is not among the hosts.
+            masters = {master.name for master in cluster.masters}
+            others = tuple(row for row in others if row.kind is not RowKind.NODES or set(row.hosts) - masters)
         addition.check_membership(table.model_copy(update={"rows": others}), cluster, ())
         lists = [
             *_read_backends(context, down),
@@ -63,6 +68,8 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     later = member_lists.balancer_warnings(context.plan, cluster, context.balancers_down)
     plan = member_lists.plan(change, cluster, hosts, wrong, all_ready=not down, later=later)
+    if change == "add-master":
+        plan = master_nodes.add_to_plan(session, plan, hosts, progress)
     plan = etcd_clients.add_to_plan(session, plan)
     plan = plan.model_copy(update={"hosts": () if plan.empty else tuple(hosts), "skipped": session.skipped_balancers})
     return balancer_files.add_to_plan(session.context(plan), session.ssh)
@@ -82,11 +89,18 @@ def _read_backends(context: StepContext, down: Collection[str]) -> Iterator[Memb
         yield rows.backends(balancer, (name for name in up if up[name] or name in down or name not in masters))
 
 
-def plan_masters(session: Session, hosts: Sequence[Host], *, allow_even: bool, progress: Callable[[str], None]) -> Plan:
+def plan_masters(
+    session: Session,
+    hosts: Sequence[Host],
+    *,
+    allow_even: bool,
+    progress: Callable[[str], None],
+    drain: Drain | None = None,
+) -> Plan:
     """Inspect the cluster and the new hosts, and return the plan; nothing is changed."""
     if _are_members(hosts, session.cluster.masters):
         return plan_repair(session, "add-master", hosts, progress)
-    plan = plan_new_masters(session, hosts, allow_even=allow_even, progress=progress)
+    plan = plan_new_masters(session, hosts, allow_even=allow_even, progress=progress, drain=drain)
     return session.with_balancers(etcd_clients.add_to_plan(session, plan))
 
 
@@ -97,6 +111,7 @@ def plan_new_masters(
     allow_even: bool,
     progress: Callable[[str], None],
     lost: Sequence[Host] = (),
+    drain: Drain | None = None,
 ) -> Plan:
     """Return the plan that adds ``hosts``, as if the ``lost`` masters, which the session lacks, were removed."""
     snapshot = addition.inspect(session, hosts, becomes="masters", progress=progress, lost=lost)
@@ -114,8 +129,10 @@ def plan_new_masters(
         existing=snapshot.existing,
         build=snapshot.build,
         addresses=addresses_of(session.cluster.settings.api_host),
+        rejoins=snapshot.rejoins,
     )
     plan = dns_spread.add_to_join(session, plan)
+    plan = promotion.add_to_plan(session, snapshot.state, plan, drain or Drain())
     plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)
     plan = preflight.with_preparation(session, plan, snapshot.findings)
     if balancers := [plan.host(name) for name in plan.hosts_of("adds-balancer")]:
@@ -126,7 +143,7 @@ def plan_new_masters(
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
-    return plan_masters(session, plan.hosts, allow_even=plan.allow_even, progress=progress)
+    return plan_masters(session, plan.hosts, allow_even=plan.allow_even, progress=progress, drain=plan.drain)
 
 
 def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, progress: Callable[[str], None]) -> Plan:

@@ -164,6 +164,8 @@ def _combine(
         unknown.append(_unknown(f"how the network ({settings.cni}) is set up", api.network))
     elif isinstance(api.etcd_list, ScalerError):
         unknown.append(_unknown(f"which etcd members the network ({settings.cni}) uses", api.etcd_list))
+    if api.pods_error:
+        unknown.append(_unknown("the addresses of pods", api.pods_error))
     listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
     registered = {node.name for node in nodes or ()}
     table = _membership(cluster, snapshots, balancers, nodes)
@@ -318,7 +320,7 @@ def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> Etcd
 
 
 def _repairs(cluster: Cluster, table: membership.MembershipTable) -> dict[str, tuple[str, ...]]:
-    """Return the masters with which add-master repairs backends or --etcd-servers, by the difference."""
+    """Return the masters with which add-master repairs Nodes, backends or --etcd-servers, by the difference."""
     found: dict[str, tuple[str, ...]] = {}
     for row in (row for row in table.rows if row.kind in {membership.RowKind.BACKENDS, membership.RowKind.ETCD_LIST}):
         first = next(other for other in table.rows if other.of_etcd is row.of_etcd)
@@ -326,6 +328,10 @@ def _repairs(cluster: Cluster, table: membership.MembershipTable) -> dict[str, t
         if listed == set(first.hosts):
             masters = (row.owner,) if row.of_etcd else tuple(sorted(listed - set(row.hosts))) or first.hosts[:1]
             found |= dict.fromkeys(membership.MembershipTable(rows=(first, row)).differences(), masters)
+    for row in (row for row in table.rows if row.kind is membership.RowKind.NODES):
+        first = next(other for other in table.rows if not other.of_etcd)
+        if lacking := tuple(sorted(set(first.hosts) - set(row.hosts))):
+            found[membership.MembershipTable(rows=(first, row)).differences()[0]] = lacking
     return found
 
 
@@ -342,6 +348,9 @@ def _membership(
         if not isinstance(snapshot.members, ScalerError) and snapshot.etcd_healthy
     )
     running = {master.name: snapshots[master.name].running for master in cluster.masters}
+    with_role = [node.name for node in nodes or () if any(role in node.roles for role in MASTER_ROLES)]
+    # Not every installer gives the masters' Nodes a role, or has Nodes for them.
+    expects_role = not cluster.settings.adopted and any(node.name in running for node in nodes or ())
     return membership.table(
         etcd=[host.name for host in cluster.etcd],
         masters=[host.name for host in cluster.masters],
@@ -355,6 +364,5 @@ def _membership(
         backends=[
             membership.backends(b.name, (s.name for s in b.backends)) for b in balancers if b.backends is not None
         ],
-        # Not every installer gives the masters' Nodes a role, or has Nodes for them.
-        nodes=[node.name for node in nodes or () if any(role in node.roles for role in MASTER_ROLES)] or None,
+        nodes=with_role if with_role or expects_role else None,
     )

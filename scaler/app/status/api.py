@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from scaler.app import pod_addresses
 from scaler.app.control_plane.endpoint import fenced_owner
 from scaler.drivers import cni
 from scaler.engine.shared.download import download
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.gateways.kube import Kube
     from scaler.model.etcd_list import EtcdList
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
     from scaler.model.network import Network
     from scaler.model.state import Node
 
@@ -47,6 +48,7 @@ class ApiSnapshot:
     dns_on_one_node: DnsOnOneNode | None = None
     network: Network | ScalerError | None = None
     etcd_list: EtcdList | ScalerError | None = None
+    pods_error: ScalerError | None = None
 
 
 def inspect(session: Session, snapshot: ApiSnapshot) -> None:
@@ -77,6 +79,7 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
         "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
         "journals": lambda: download(kube, session.clock, cluster.name),
         "network": lambda: driver.read(cni_clients),
+        "pods": lambda: pod_addresses.read(kube),
         "etcd list": lambda: driver.etcd_list(cni_clients),
     }
     with Threads(1, wait_on_exit=False) as pool:
@@ -91,7 +94,26 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
     if isinstance(snapshot.system, list) and (placement := dns_placement.find(snapshot.system)):
         snapshot.dns_on_one_node = placement.on_one_node(found)
     pending = {} if isinstance(requests, ScalerError) else waiting(requests, found, hosts)
-    snapshot.nodes = tuple(_node(node, hosts.get(node.name), pending.get(node.name, Waiting())) for node in found)
+    strays = catch_error(lambda: _stray_pods(cluster.settings, read["network"], read["pods"], found))
+    if isinstance(strays, ScalerError):
+        snapshot.pods_error, strays = strays, {}
+    snapshot.nodes = tuple(
+        _node(node, hosts.get(node.name), pending.get(node.name, Waiting()), strays.get(node.name, {}))
+        for node in found
+    )
+
+
+def _stray_pods(
+    settings: Settings,
+    network: Network | ScalerError,
+    pods: Sequence[pod_addresses.AddressedPod] | ScalerError,
+    found: Sequence[Node],
+) -> dict[str, dict[str, str]]:
+    if isinstance(network, ScalerError) or not pod_addresses.are_from_node_cidrs(settings, network):
+        return {}
+    if isinstance(pods, ScalerError):
+        raise pods
+    return pod_addresses.find_strays(pods, found, settings)
 
 
 def _ready_version(kube: Kube) -> str:
@@ -116,7 +138,7 @@ def master_snapshot(host: Host, result: str | ScalerError) -> MasterSnapshot:
     )
 
 
-def _node(node: Node, host: Host | None, pending: Waiting) -> NodeSnapshot:
+def _node(node: Node, host: Host | None, pending: Waiting, stray_pods: dict[str, str]) -> NodeSnapshot:
     listed = host.address if host else ""
     internal = {each.address for each in node.status.addresses if each.type == "InternalIP"}
     # A host with only a DNS name has the address of its Node.
@@ -137,6 +159,7 @@ def _node(node: Node, host: Host | None, pending: Waiting) -> NodeSnapshot:
         refused_request=pending.request if pending.refusal else "",
         refused_why=pending.refusal,
         deleting=node.metadata.deleted is not None,
+        stray_pods=stray_pods,
         finalizers=node.metadata.finalizers,
         joining=node.metadata.annotations.get(RUN_ANNOTATION, ""),
         leaving=node.metadata.annotations.get(LEAVING_ANNOTATION, ""),

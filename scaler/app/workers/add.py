@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, dns_spread, networks, preflight
 from scaler.app.networks import NetworkSnapshot
+from scaler.app.rejoins import RejoinFinder
 from scaler.drivers import power
 from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import dns, kube
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
     from scaler.model.power import PowerReading
+    from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState
     from scaler.plan.plan import Plan
 
@@ -56,6 +58,7 @@ class Examination(NamedTuple):
     build: NodeBuild = add_node.TEMPLATES
     off: frozenset[str] = frozenset()
     silent: frozenset[str] = frozenset()
+    rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS
 
 
 def choose(
@@ -78,13 +81,16 @@ def choose(
         # A load balancer can also become a master, if the inventory has the host in standby too.
         waits = to_be == "master" and any(host.name == other.name for other in cluster.standby)
         idle = {"standby", "loadbalancers"} if waits else {"standby"}
+        idle |= {"workers"} if to_be == "master" else set()
         groups = [g for g in GROUPS if g not in idle and any(host.name == o.name for o in getattr(cluster, g))]
         a = "an" if to_be.startswith("etcd") else "a"
         # A host that already has the requested role is reported later, after the cluster was inspected.
         if groups and OWN_GROUP[to_be] not in groups and (to_be, groups[0]) != ("load balancer", "masters"):
             raise InputError(
                 f"{host.name} is one of the {groups[0]} in {cluster.hosts_file}; it cannot become {a} {to_be}",
-                hint="" if groups != ["workers"] else "take it out of the workers first, or choose a host on standby",
+                hint=""
+                if groups != ["workers"]
+                else f"choose a host on standby, or first: scaler remove-node {host.name}",
             )
         if to_be == "worker" and len(groups) > 1:
             raise InputError(
@@ -155,17 +161,33 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     existing, names = examined.existing, {host.name for host in hosts}
     warnings = [*existing.warnings, *warnings_in(f for f in examined.findings if f.host in names)]
     joining = [host for host in hosts if examined.host_states[host.name] in _JOINING]
-    build = session.installer.workers.complete_build(session, state, joining, examined.build)
+    rejoins = {name: rejoin for name, rejoin in examined.rejoins.items() if name in names}
+    with_cidrs = [_with_kept_cidrs(host, rejoins.get(host.name)) for host in joining]
+    build = session.installer.workers.complete_build(session, state, with_cidrs, examined.build)
     if to_boot := examined.off | examined.silent:
         session.checked |= to_boot
         session.preflight = lambda booted: examine(session, booted, kube.inspect(session.kube), booted=True).findings
     plan = add_node.plan(
-        session.cluster, state, hosts, warnings=warnings, existing=existing.existing_nodes, build=build, to_boot=to_boot
+        session.cluster,
+        state,
+        hosts,
+        warnings=warnings,
+        existing=existing.existing_nodes,
+        build=build,
+        to_boot=to_boot,
+        rejoins=rejoins,
     )
     plan = dns_spread.add_to_join(session, plan)
     plan = file_sources.add_to_plan(session.cluster, state, plan)
     plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
     return plan.model_copy(update={"marks": kept_marks.read(session.kube, joining)})
+
+
+def _with_kept_cidrs(host: Host, rejoin: Rejoin | None) -> Host:
+    """Return ``host`` with the pod CIDRs that it keeps, for a cluster in which scaler allocates them."""
+    if not (rejoin and rejoin.kept_cidrs):
+        return host
+    return host.model_copy(update={"variables": {**host.variables, "node_pod_cidr": ",".join(rejoin.kept_cidrs)}})
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -192,6 +214,10 @@ def examine(
     """
     cluster, workers = session.cluster, session.installer.workers
     states = {host.name: add_node.node_state(host, cluster, state) for host in hosts}
+    finder = RejoinFinder(session, state)
+    nodes = [host for host in hosts if states[host.name] not in _JOINING]
+    finder.inspect(nodes)
+    states |= {finding.host: NodeState.UNFINISHED for finding in finder.findings}
     candidates = [host for host in hosts if states[host.name] is not NodeState.PRESENT]
     if not candidates:
         return Examination(states, ())
@@ -224,11 +250,15 @@ def examine(
     findings, silent = _with_power(findings, readings)
     if joining:
         workers.check_authentication(network.result().proxy.without_tokens)
+    if not booted:
+        finder.inspect([host for host in joining if host.name in session.installed and host not in nodes])
     # A host that is a node already has a kubelet's files and ports.
-    relevant = [f for f in findings if states[f.host] in _JOINING or f.check not in preflight.IGNORED_ON_RUNNING_HOSTS]
+    installing = {host.name for host in joining} - {name for name, each in finder.rejoins.items() if each.keeps_files}
+    relevant = [f for f in findings if f.host in installing or f.check not in preflight.IGNORED_ON_RUNNING_HOSTS]
+    relevant += finder.findings
     answering = [host for host in joining if host.name not in off and host.name not in silent]
     relevant += preflight.system_findings(workers.refuse_hosts(session.ssh, answering))
-    return Examination(states, tuple(relevant), network.result(), build.result(), off, silent)
+    return Examination(states, tuple(relevant), network.result(), build.result(), off, silent, finder.rejoins)
 
 
 def _with_power(found: list[Finding], readings: Mapping[str, PowerReading]) -> tuple[list[Finding], frozenset[str]]:

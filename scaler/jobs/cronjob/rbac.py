@@ -151,6 +151,9 @@ def _removed_nodes(verbs: str) -> Iterator[Grant]:
 def _join(cluster: Cluster) -> Iterator[Grant]:
     yield from _removed_nodes("get")
     yield Grant("create", "nodes")
+    if cluster.settings.cni != "routed":
+        # The CNI's pod restarts on a host that joins again.
+        yield Grant("delete", "pods")
     yield Grant("list", "daemonsets", "apps")
     yield Grant("create watch", "certificatesigningrequests", _CERTIFICATES)
     yield Grant("update", "certificatesigningrequests/approval", _CERTIFICATES)

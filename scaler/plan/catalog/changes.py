@@ -60,17 +60,20 @@ _REPAIR_LISTS = {*_UPDATE_ETCD_LISTS, "balancers_updated"}
 _ADD_HOST = {"hooks_before_add", "hosts_prepared", "fence_updated", "inventory_written", "hooks_after_add"}
 _INSTALL_NODE = {"credentials_issued", "worker_installed", "certificates_issued", "entries_added", "model_installed"}
 _JOIN_NODE = {"nodes_registered", *_INSTALL_NODE, "kubelet_joined", "network_joined", "join_verified", "nodes_opened"}
+_REJOIN_NODE = {*_JOIN_NODE, "kubelet_moved", "kubelet_restarted", "daemon_pods_deleted", "pod_network_reset"}
 _JOIN_ETCD = {"learner_added", "learner_started", "learner_caught_up", "member_promoted"}
 _DNS = {"dns_spread", "dns_checked"}
-_ADD_WORKER = {*_ADD_HOST, "hosts_powered_on", "preflight_passed", *_JOIN_NODE, *_DNS}
+_ADD_WORKER = {*_ADD_HOST, "hosts_powered_on", "preflight_passed", *_REJOIN_NODE, *_DNS}
 _ADD_MEMBER = {*_ADD_HOST, *_GUARD_ETCD, "master_staged", *_JOIN_ETCD, *_REPAIR_LISTS}
 _ADD_MASTER = {
     *_ADD_MEMBER,
     "balancers_rehearsed",
     "apiserver_rehearsed",
     "control_plane_started",
-    *_JOIN_NODE,
     *_DNS,
+    "nodes_cordoned",
+    *_DRAIN,
+    *_REJOIN_NODE,
     "balancers_added",
 }
 _REMOVE_HOST = {"hooks_before_remove", "hosts_wiped", "inventory_pruned", "hooks_after_remove"}
@@ -134,7 +137,7 @@ HOST_CHANGES = {
         "membership",
         replan="app.workers.add:replan",
         rollback_by="undo",
-        fields={"entries", "marks", "sizing", "candidates"},
+        fields={"entries", "marks", "sizing", "candidates", "rejoins"},
         group="workers",
         join_steps=_ADD_WORKER,
         job_actions={"add-node", "scale"},
@@ -152,7 +155,7 @@ HOST_CHANGES = {
         "membership",
         replan="app.workers.replace:replan",
         rollback_by="undo",
-        fields={"drain", "seen", "entries", "marks", "to_standby", "candidates"},
+        fields={"drain", "seen", "entries", "marks", "to_standby", "candidates", "rejoins"},
         group="workers",
         join_steps=_ADD_WORKER,
         leave_steps=_REMOVE_WORKER,
@@ -170,10 +173,10 @@ HOST_CHANGES = {
         "membership",
         replan="app.control_plane.add:replan_masters",
         rollback_by="undo",
-        fields={"allow_even", "entries"},
+        fields={"allow_even", "entries", "drain", "seen", "marks", "rejoins"},
         group="masters",
         join_steps=_ADD_MASTER,
-        steps=_REPAIR_LISTS,
+        steps={*_REPAIR_LISTS, *_REJOIN_NODE},
     ),
     "remove-master": ChangeEntry(
         "membership",
@@ -187,7 +190,7 @@ HOST_CHANGES = {
         "membership",
         replan="app.control_plane.replace:replan",
         rollback_by="undo",
-        fields={"drain", "seen", "entries", "endpoint_moves"},
+        fields={"drain", "seen", "entries", "endpoint_moves", "rejoins"},
         group="masters",
         join_steps=_ADD_MASTER,
         leave_steps=_REMOVE_MASTER,

@@ -60,6 +60,7 @@ SHARED_KEYS = {
     "plan.sizing": {"pool", "before", "wanted", "short", "passed_over", "chosen"},
     "plan.marks.*": {"labels", "taints", "annotations"},
     "plan.marks.*.taints": {"key", "value", "effect"},
+    "plan.rejoins.*": {"kept_cidrs", "resets_pod_network", "keeps_files", "moves_kubelet", "stays_cordoned"},
     "plan.entries": {"names_on"},
     "plan.endpoint_moves": {"setting", "master", "old", "new"},
     "plan.endpoint": {
@@ -165,6 +166,7 @@ SHARED_MAPPINGS = {
     "plan.sizing.passed_over",
     "plan.sizing.chosen",
     "plan.marks",
+    "plan.rejoins",
     "plan.marks.*.labels",
     "plan.marks.*.annotations",
     "plan.reboot.boot_ids",

@@ -180,6 +180,12 @@ STEPS = {
     "kubelet_joined": StepEntry(
         "steps.workers.join_kubelets:JOIN_KUBELETS", "Join the node", "wait until Ready", {"adds-node"}
     ),
+    "kubelet_moved": StepEntry("steps.rejoin.kubelets:MOVE_KUBELETS", "Join the node", "set the API endpoint"),
+    "kubelet_restarted": StepEntry("steps.rejoin.kubelets:RESTART_KUBELETS", "Join the node", "restart the kubelet"),
+    "daemon_pods_deleted": StepEntry(
+        "steps.rejoin.pods:DELETE_DAEMON_PODS", "Join the node", "delete outdated pods of DaemonSets"
+    ),
+    "pod_network_reset": StepEntry("steps.rejoin.pods:RESET_POD_NETWORK", "Join the node", "clear old pod addresses"),
     "network_joined": StepEntry("steps.workers.network:JOIN_NETWORK", "Join the node", "join the CNI"),
     "join_verified": StepEntry(
         "steps.workers.smoke_tests:RUN_SMOKE_TESTS", "Join the node", "smoke test", {"smoke-tests"}

@@ -9,15 +9,17 @@ from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, PreflightError
+from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan import quorum
 from scaler.plan.endpoint import single_point_warnings
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import add_node, hooks, member_by_member, only_if, together
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState
     from scaler.plan.plan import ExistingNodes, FromMaster, FromModel, NodeEntries
     from scaler.plan.recipes.add_node import NodeBuild
@@ -47,7 +49,7 @@ WITHOUT_NODE = MasterBuild(before_start=("entries_added",), late_node=None)
 JOIN_ETCD = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
 
 
-def _runbook(
+def _runbook(  # noqa: PLR0913 - all but four are named
     build: MasterBuild,
     hosts: Sequence[str],
     new: Sequence[str],
@@ -56,25 +58,31 @@ def _runbook(
     own_etcd: bool,
     network: bool,
     balancers: Sequence[str],
+    rejoins: Mapping[str, Rejoin],
+    workers: Sequence[str],
 ) -> tuple[StepSpec, ...]:
     """Return the steps for ``hosts``; a host that is not ``new`` already votes in etcd or is a backend."""
 
-    def join(*steps: str) -> tuple[StepSpec, ...]:
-        return tuple(spec for step in steps for spec in together(hosts if step == "join_verified" else no_nodes, step))
+    def join(node: NodeBuild | None) -> tuple[StepSpec, ...]:
+        return add_node.join_steps(no_nodes, node, rejoins=rejoins, network=network, verified=hosts) if node else ()
 
-    early, late = (add_node.node_steps(n, network=network) if n else () for n in (build.early_node, build.late_node))
+    early = join(build.early_node)
+    # A join or a drain takes long, so etcd is checked again after it.
+    slow = bool(early or workers)
     return (
-        *together(new, "etcd_steady", *only_if(own_etcd and not early, "etcd_snapshot")),
+        *together(new, "etcd_steady", *only_if(own_etcd and not slow, "etcd_snapshot")),
         *together(new, "master_staged", "balancers_rehearsed", "apiserver_rehearsed"),
+        *together(workers, "nodes_cordoned"),
+        *(spec for name in workers for spec in together([name], "nodes_drained")),
         # The node stays cordoned until its member votes, so that the host can still be rolled back.
-        *join(*early[:-1]),
-        *together(new, *only_if(early and own_etcd, "etcd_steady", "etcd_snapshot")),
+        *(spec for spec in early if not spec.has("uncordons-new-node")),
+        *together(new, *only_if(slow and own_etcd, "etcd_steady", "etcd_snapshot")),
         # Nothing is rolled back on a host after its promotion.
         *member_by_member(new if own_etcd else (), *JOIN_ETCD),
         *together(hosts, *build.before_start),
-        *join(*early[-1:]),
+        *(spec for spec in early if spec.has("uncordons-new-node")),
         *together(hosts, "control_plane_started", "balancers_updated"),
-        *join(*late),
+        *join(build.late_node),
         # The other API servers restart last: after that, their controller managers allocate no pod CIDR for 30 s.
         *together(hosts, "etcd_lists_rolled", "sets_equal"),
         *together(balancers, "balancers_added"),
@@ -109,6 +117,14 @@ def master_state(host: Host, cluster: Cluster, voters: Collection[str], backends
     return MasterState.NEW
 
 
+def has_worker_node(host: Host, cluster: Cluster, state: ClusterState) -> bool:
+    """Return whether ``host`` has a Node that lacks the role of a master, and may run workloads."""
+    node = state.node(host.name)
+    if node is None or node.is_master or any(host.name == master.name for master in cluster.masters):
+        return False
+    return add_node.RUN_ANNOTATION not in node.metadata.annotations or BEFORE_ANNOTATION in node.metadata.annotations
+
+
 def plan(  # noqa: PLR0913 - all but four are named
     cluster: Cluster,
     state: ClusterState,
@@ -121,6 +137,7 @@ def plan(  # noqa: PLR0913 - all but four are named
     existing: ExistingNodes = add_node.NOTHING,
     build: MasterBuild = TEMPLATES,
     addresses: Collection[str] = (),
+    rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS,
 ) -> Plan:
     """Return the plan that makes ``hosts`` masters; empty if all of them are masters already."""
     changing = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
@@ -133,10 +150,23 @@ def plan(  # noqa: PLR0913 - all but four are named
     names = [host.name for host in changing]
     new = [name for name in names if host_states[name] is MasterState.NEW]
     joined = {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
-    no_nodes = [host.name for host in changing if add_node.node_state(host, cluster, state) not in joined]
+    no_nodes = [
+        host.name
+        for host in changing
+        if add_node.node_state(host, cluster, state) not in joined or host.name in rejoins
+    ]
+    promoted = [host.name for host in changing if host.name in rejoins and has_worker_node(host, cluster, state)]
     workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
     steps = _runbook(
-        build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.needs_join_step, balancers=balancers
+        build,
+        names,
+        new,
+        no_nodes,
+        own_etcd=cluster.own_etcd,
+        network=existing.needs_join_step,
+        balancers=balancers,
+        rejoins=rejoins,
+        workers=promoted,
     )
     return Plan(
         change="add-master",
@@ -145,7 +175,8 @@ def plan(  # noqa: PLR0913 - all but four are named
         steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(host.name for host in hosts if host_states[host.name] is MasterState.PRESENT),
         warnings=(*warnings, *risks) if changing else tuple(warnings),
-        untouched=build.untouched or f"{workers}; the existing members of etcd are never restarted",
+        untouched=build.untouched
+        or f"{'other ' if promoted else ''}{workers}; the existing members of etcd are never restarted",
         on_failure="undo",
         allow_even=allow_even,
         adds_to="masters",
@@ -153,6 +184,7 @@ def plan(  # noqa: PLR0913 - all but four are named
         from_master=build.source,
         from_model=build.node_source,
         entries=build.entries,
+        rejoins=dict(rejoins),
     )
 
 

@@ -20,17 +20,17 @@ from scaler.plan.plan import ExistingNodes, Plan, StepSpec
 from scaler.plan.recipes import hooks, together
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Mapping
+    from collections.abc import Container, Iterable, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState, Node
     from scaler.plan.plan import FromModel, NodeEntries
 
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
 NOTHING = ExistingNodes()
-# A host that is a node already needs only these steps.
-_FOR_NODES_TOO = ("join_verified", "inventory_written")
+NO_REJOINS: Mapping[str, Rejoin] = {}
 
 
 class NodeBuild(NamedTuple):
@@ -58,6 +58,38 @@ def node_steps(build: NodeBuild = TEMPLATES, *, network: bool) -> tuple[str, ...
     )
 
 
+def join_steps(
+    names: Sequence[str],
+    build: NodeBuild = TEMPLATES,
+    *,
+    rejoins: Mapping[str, Rejoin],
+    network: bool,
+    verified: Sequence[str] = (),
+    to_boot: Container[str] = (),
+) -> tuple[StepSpec, ...]:
+    """Return ``node_steps`` for the hosts ``names``, with the steps for those that run as nodes already.
+
+    ``verified`` are the hosts of the smoke tests, if other nodes get them too. The hosts in ``to_boot`` were not read,
+    and may still have the pod network of an earlier Node.
+    """
+    again = [name for name in names if name in rejoins]
+    restarted = [name for name in again if rejoins[name].keeps_files]
+    stale = [name for name in names if name in to_boot or (name in again and rejoins[name].resets_pod_network)]
+    installed = [name for name in names if name not in restarted]
+    hosts: dict[str, Sequence[str]] = dict.fromkeys((*build.steps, "kubelet_joined"), installed)
+    hosts |= {"entries_added": names, "join_verified": verified or names}
+    specs: list[StepSpec] = []
+    for step in node_steps(build, network=network):
+        if step == "worker_installed":
+            specs += together([name for name in again if rejoins[name].moves_kubelet], "kubelet_moved")
+        if step == "join_verified":
+            specs += together(stale, "pod_network_reset")
+        specs += together(hosts.get(step, names), step)
+        if step == "kubelet_joined":
+            specs += (*together(restarted, "kubelet_restarted"), *together(again, "daemon_pods_deleted"))
+    return tuple(specs)
+
+
 STEPS = (*node_steps(network=False), "inventory_written")
 
 
@@ -65,7 +97,7 @@ class NodeState(Enum):
     """The state of a host in the cluster before the change."""
 
     NEW = "new"
-    UNFINISHED = "partially joined by an earlier run"
+    UNFINISHED = "partially joined by an earlier run, or in need of a repair"
     UNLISTED = "a node already, but not in the inventory"
     PRESENT = "a worker already"
 
@@ -114,13 +146,15 @@ def plan(
     existing: ExistingNodes = NOTHING,
     build: NodeBuild = TEMPLATES,
     to_boot: Container[str] = (),
+    rejoins: Mapping[str, Rejoin] = NO_REJOINS,
 ) -> Plan:
     """Return the plan that makes ``hosts`` workers; empty if all of them are workers already.
 
     The hosts in ``to_boot`` do not answer yet, so preflight is a step of the plan.
     """
     by_name = {host.name: host for host in hosts}
-    host_states: Mapping[str, NodeState] = {name: node_state(host, cluster, state) for name, host in by_name.items()}
+    host_states = {name: node_state(host, cluster, state) for name, host in by_name.items()}
+    host_states |= dict.fromkeys(rejoins, NodeState.UNFINISHED)
     joining = [name for name, host_state in host_states.items() if host_state in {NodeState.NEW, NodeState.UNFINISHED}]
     unlisted = [name for name, host_state in host_states.items() if host_state is NodeState.UNLISTED]
     fresh = [name for name in joining if not _has_cidr(state, name)]
@@ -128,13 +162,14 @@ def plan(
         if used := [cidr for node in state.nodes for cidr in node.spec.pod_cidrs if (":" in cidr) == (":" in network)]:
             pod_cidrs.must_hold(network, mask, used, len(fresh))
     changing = tuple(sorted({*joining, *unlisted}, key=list(by_name).index))
-    specs = (
-        StepSpec(step=name, hosts=changing if name in _FOR_NODES_TOO else tuple(joining))
-        for name in (*node_steps(build, network=existing.needs_join_step), "inventory_written")
+    specs = join_steps(
+        joining, build, rejoins=rejoins, network=existing.needs_join_step, verified=changing, to_boot=to_boot
     )
+    specs += together(changing, "inventory_written")
     booting = [name for name in joining if name in to_boot]
     boot = (*together(booting, "hosts_powered_on"), *together(joining if booting else (), "preflight_passed"))
-    unchanged = f"the existing nodes ({len(state.nodes)}), the load balancers and etcd"
+    others = sum(node.name not in rejoins for node in state.nodes)
+    unchanged = f"the {'other' if rejoins else 'existing'} nodes ({others}), the load balancers and etcd"
     return Plan(
         change="add-node",
         cluster=cluster.name,
@@ -146,6 +181,7 @@ def plan(
         inherited_variables=existing.inherited_variables,
         from_model=build.source,
         entries=build.entries,
+        rejoins=dict(rejoins),
     )
 
 

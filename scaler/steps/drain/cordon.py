@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.install.installer import node_installer
+from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same, not_planned
@@ -69,8 +70,9 @@ class UncordonNodes(NoUndo):
         """Uncordon all hosts' nodes."""
         names = [host.name for host in hosts]
         if not node_installer(context.plan).cordoned_like:
-            context.kube.uncordon(names)
-        context.kube.annotate(names, {RUN_ANNOTATION: None})
+            cordoned = {name for name, rejoin in context.plan.rejoins.items() if rejoin.stays_cordoned}
+            context.kube.uncordon(name for name in names if name not in cordoned)
+        context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         try:
             kept_marks.forget(context.kube, context.plan.marks, hosts)
         except ScalerError as e:
