@@ -8,19 +8,20 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
-from scaler.app import addresses, host_checks
+from scaler.app import addresses, host_checks, node_samples
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.routes import site_routes
 from scaler.facts.scripts.transfer.elf import glibc_needed
 from scaler.gateways.inventory import fenced
+from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
 from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
 from scaler.install.workers import node_ca
 from scaler.model import versions
 from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import Finding, NewHost, probe, routes
+from scaler.preflight import Finding, NewHost, probe, resolv_conf, routes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -45,7 +46,7 @@ def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
 # Checks whose findings are ignored on a host that already runs components of the cluster.
 IGNORED_ON_RUNNING_HOSTS = frozenset(
     {"leftovers", "ports", "routes", "network", "proxy", "units", "model", "images", "firewall", "reboot"}
-    | {"balancer", "container", "firewalld", "ufw", "network_manager", "ipv6"}
+    | {"balancer", "container", "firewalld", "ufw", "network_manager", "ipv6", "name_servers", "running_nodes"}
 )
 
 
@@ -71,7 +72,13 @@ def inspect(  # noqa: PLR0913 - all but three are named
         wanted = probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
         return probe.read(session.ssh, host, wanted)
 
-    results = on_each(hosts, read)
+    chosen = node_samples.choose(session.cluster, state, hosts, becomes)
+    resolv_confs = resolv_conf.files_to_read(session.cluster, hosts, model)
+    with Threads(node_samples.PER_HOST * len(hosts), wait_on_exit=False) as pool:
+        samples = node_samples.NodeSamples(pool, session.ssh, chosen, resolv_confs)
+        results = on_each(hosts, read)
+        seen = existing()
+        samples.wait()
     findings, probed = [], {}
     for host in hosts:
         result = results[host.name]
@@ -80,7 +87,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
         else:
             probed[host.name] = result
             session.machine_ids[host.name] = result.facts.machine_id
-    seen, of_site, blocked = existing(), _site_routes(session, state, probed), fenced.read(session.cluster)
+    of_site, blocked = _site_routes(session, state, probed), fenced.read(session.cluster)
     digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
 
     def recheck(subject: NewHost, checks: Collection[str]) -> list[Finding]:
@@ -93,8 +100,9 @@ def inspect(  # noqa: PLR0913 - all but three are named
             others = tuple((o, probed[o.name].facts) for o in hosts if o.name in probed and o.name != host.name)
             facts, clock = probed[host.name]
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
-            subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model), of_site)
-            found = preflight.examine(subject, prepare=session.may_prepare)
+            running, not_compared = samples.of(host)
+            subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model), of_site, running)
+            found = preflight.examine(subject, prepare=session.may_prepare) + not_compared
             if checks := {finding.check for finding in found if finding.preparation}:
                 # A package may be the runtime, whose version is known only afterwards.
                 session.rechecks[host.name] = partial(recheck, subject, {*checks, "reboot", "runtime"})

@@ -103,6 +103,7 @@ def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[
     report = Verified(run, settings.verify_image)
     where = ScratchNamespace(kube, clock, run, settings.verify_pods)
     facts = _read_facts(session, where.namespace, existing, wanted.outside)
+    facts = facts._replace(addresses=settings.verify_addresses)
     ready = [name for name in names if existing[name].ready]
     report.results = [_not_ready(existing[name], chosen) for name in names if name not in ready]
     batches = [ready[at : at + BATCH] for at in range(0, len(ready), BATCH)]

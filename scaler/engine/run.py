@@ -211,9 +211,9 @@ class Engine:
             self._passed |= set(names) - set(failures)
         if failures:
             self._handle_failures(plan, failures)
-        self._send(
-            "step-done", spec.step, [name for name in names if name not in failures], data=self._changed_roster()
-        )
+        done = [name for name in names if name not in failures]
+        self._send("step-done", spec.step, done, self._context.step_result, data=self._changed_roster())
+        self._context.step_result = ""
         return not failures or plan.on_failure in {"isolate", "undo"}
 
     def _changed_roster(self) -> dict[str, Any]:
@@ -273,8 +273,9 @@ class Engine:
 
     def _undo(self, host: Subject) -> None:
         """Undo the steps started on ``host``, last one first; stop at a step that cannot be undone, and report it."""
-        if host.name in self._committed or isinstance(self._causes.get(host.name), UntestedError):
-            self._left[host.name] = self._committed.get(host.name, "its node has joined, and waits for its smoke tests")
+        kept = self._committed | self._context.held
+        if host.name in kept or isinstance(self._causes.get(host.name), UntestedError):
+            self._left[host.name] = kept.get(host.name, "its node has joined, and waits for its smoke tests")
             self._send("host-left", hosts=[host.name], message=self._left[host.name])
             return
         own = (spec.step for spec in self._begun if host.name in spec.hosts)

@@ -11,7 +11,7 @@ from pydantic import AfterValidator, Field, TypeAdapter
 
 from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import TimeoutFactor
-from scaler.model.names import ImageName, NodeName, Word
+from scaler.model.names import Endpoint, ImageName, NodeName, Word
 from scaler.model.verify_pods import VerifyPods
 
 # The kind of a self-managed cluster. It is the default for an inventory without a kind.
@@ -59,6 +59,8 @@ class Managed(WrittenValue):
     timeout_factor: TimeoutFactor = 1.0
     verify_image: ImageName = "docker.io/library/busybox:1.36"
     verify_pods: VerifyPods = VerifyPods()
+    verify_addresses: tuple[Endpoint, ...] = ()
+    verify_daemonsets: Literal["warn", "require"] = "warn"
 
 
 class Ack(Managed):

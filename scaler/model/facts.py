@@ -125,6 +125,21 @@ class DockerFacts(Value):
     containers: int = 0
 
 
+class NodeSetup(Value):
+    """What pods may need from a host; each mapping is by path, and ``files`` has the digests of files for registries.
+
+    Only a running node has containerd's texts. They may contain secrets.
+    """
+
+    name_servers: dict[str, tuple[str, ...]] = Field(default={})
+    programs: tuple[str, ...] = ()
+    files: dict[str, str] = Field(default={})
+    has_proxy: bool = False
+    configs: dict[str, str] = Field(default={}, exclude=True, repr=False)
+    registry_hosts: dict[str, str] = Field(default={}, exclude=True, repr=False)
+    default_config: str = ""
+
+
 class HostFacts(SystemFacts):
     """The facts of one host; this model validates the output of the probe."""
 
@@ -165,6 +180,7 @@ class HostFacts(SystemFacts):
     pulls: tuple[Attempt, ...] = ()
     boot: Boot = Boot()
     firewall: Firewall = Firewall()
+    setup: NodeSetup = NodeSetup()
 
     def link_of(self, address: str) -> Link | None:
         """Return the interface that has ``address``."""

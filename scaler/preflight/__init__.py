@@ -7,7 +7,7 @@ from typing import Any, Literal, NamedTuple
 
 from scaler.discovery import find_modules
 from scaler.model.base import Value
-from scaler.model.facts import HostFacts
+from scaler.model.facts import HostFacts, NodeSetup
 from scaler.model.inventory import Cluster, Host
 from scaler.model.network import Network
 from scaler.model.preparation import Preparation
@@ -38,6 +38,7 @@ class NewHost(NamedTuple):
 
     ``glibc`` has the oldest glibc with which each component from the store, or program of the model, starts.
     ``site_routes`` has routes of running nodes that are not those of Kubernetes, each with a node that has it.
+    ``running`` has a few running nodes that the host should be like, by name.
     """
 
     host: Host
@@ -53,6 +54,7 @@ class NewHost(NamedTuple):
     model: WorkerModel | None = None
     glibc: Mapping[str, str] = {}
     site_routes: Mapping[str, str] = {}
+    running: Mapping[str, NodeSetup] = {}
 
     @property
     def gets_own_files(self) -> bool:

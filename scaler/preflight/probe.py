@@ -74,6 +74,7 @@ def request(
             *cni_plugins.files(cluster),
             *(model.packages if model else ()),
         ],
+        "resolv_confs": resolv_conf.files_to_read(cluster, [host], model),
         "modules": MODULES,
         "programs": PROGRAMS,
         "units": UNITS,

@@ -1,32 +1,84 @@
-"""Find the kubelet's resolvConf: no pod starts without this file."""
+"""Find the kubelet's resolvConf, without which no pod starts, and check that pods can use its name servers."""
 
 from __future__ import annotations
 
 import re
 from typing import TYPE_CHECKING
 
+from scaler.model.endpoints import is_loopback
+from scaler.preflight import Check, NewHost, Violation
+
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from scaler.model.facts import NodeSetup
     from scaler.model.inventory import Cluster, Host
     from scaler.model.worker_model import WorkerModel
 
 DEFAULT = "/etc/resolv.conf"
+RESOLVED = "/run/systemd/resolve/resolv.conf"
+_RESOLVED_STUB = "127.0.0.53"
 _FLAG = re.compile(r"""(?m)^[^#\n]*--resolv-conf[= ]\\?["']?([^\s"'\\]*)""")
 
 
-def required_file(cluster: Cluster, host: Host, model: WorkerModel | None) -> str:
-    """Return the file that the host must have; empty if the kubelet reads none, or if the join creates it."""
+def _configured_file(cluster: Cluster, host: Host, model: WorkerModel | None) -> str | None:
+    """Return the file that the model or the inventory names; None if neither does."""
     if model:
         texts = "\n".join(model.texts.values())
         choices = [*_FLAG.findall(texts)[-1:], model.kubelet_config.get("resolvConf")]
     else:
-        texts, variables = "", cluster.variables_of(host)
+        variables = cluster.variables_of(host)
         flags, config = variables.get("kubelet_extra_args"), variables.get("kubelet_config")
         choices = [
             flags.get("resolv-conf") if isinstance(flags, dict) else None,
             config.get("resolvConf") if isinstance(config, dict) else None,
             variables.get("kubelet_resolv_conf") or None,
         ]
-    path = next((each for each in choices if isinstance(each, str)), DEFAULT)
+    return next((each for each in choices if isinstance(each, str)), None)
+
+
+def required_file(cluster: Cluster, host: Host, model: WorkerModel | None) -> str:
+    """Return the file that the host must have; empty if the kubelet reads none, or if the join creates it."""
+    configured = _configured_file(cluster, host, model)
+    path = DEFAULT if configured is None else configured
+    texts = "\n".join(model.texts.values()) if model else ""
     created = model and (path in model.files or re.search(rf"(?m)^ExecStartPre=(.*\\\n)*.*{re.escape(path)}", texts))
     # A path with a variable is known only on the host.
     return path if re.fullmatch(r"/[^${]+", path) and not created else ""
+
+
+def files_to_read(cluster: Cluster, hosts: Sequence[Host], model: WorkerModel | None) -> list[str]:
+    """Return the files from which the kubelets of ``hosts`` may take name servers."""
+    return sorted({RESOLVED, *(required_file(cluster, host, model) for host in hosts)} - {""})
+
+
+def _loopback_servers(subject: NewHost, setup: NodeSetup) -> tuple[str, list[str]]:
+    """Return the file that the new kubelet would use on a host with ``setup``, and the loopback addresses in it."""
+    path = required_file(subject.cluster, subject.host, subject.model)
+    unit_chooses = not subject.model and _configured_file(subject.cluster, subject.host, None) is None
+    if unit_chooses and _RESOLVED_STUB in setup.name_servers.get(path, ()):
+        path = RESOLVED
+    return path, list(filter(is_loopback, setup.name_servers.get(path, ())))
+
+
+def _check(subject: NewHost) -> Iterator[Violation]:
+    """Check that no name server is a loopback address, which in a pod is the pod itself."""
+    path, servers = _loopback_servers(subject, subject.facts.setup)
+    if not servers:
+        return
+    message = (
+        f"{path}, the kubelet's resolvConf, has the loopback name server {', '.join(servers)}: "
+        "pods cannot reach it, and a CoreDNS that forwards to it exits with a loop error"
+    )
+    remedy = "write the site's name servers into that file"
+    if not subject.model:
+        remedy += ", or name another file in kubelet_resolv_conf"
+    if path == DEFAULT and _RESOLVED_STUB in servers and subject.facts.setup.name_servers.get(RESOLVED):
+        remedy = f"run there: ln -sf {RESOLVED} {DEFAULT}"
+    # A cluster whose nodes all have such a file has a DNS that does not use it.
+    usual = bool(subject.running) and all(_loopback_servers(subject, each)[1] for each in subject.running.values())
+    forwards_elsewhere = DEFAULT not in subject.cluster.settings.coredns_forward
+    yield Violation(message, remedy, warning=usual or forwards_elsewhere)
+
+
+CHECKS = [Check("name_servers", _check, of_nodes=True)]

@@ -74,6 +74,11 @@ class StepContext(RunContext):
         return self.cluster.settings.verify_image
 
     @property
+    def verify_addresses(self) -> tuple[str, ...]:
+        """Return the addresses that pods must reach."""
+        return self.cluster.settings.verify_addresses
+
+    @property
     def verify_pods(self) -> VerifyPods:
         """Return the settings of the verification pods."""
         return self.cluster.settings.verify_pods

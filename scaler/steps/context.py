@@ -38,7 +38,8 @@ class RunContext:
     reached and may be finished later. ``fence`` is called before each step; it raises LockedError if this run may no
     longer change the cluster. ``earlier`` are the runs that this run resumes, by host: it owns what they started.
     A step of a plan without the API calls ``take_lease`` once it has brought the API back. ``untested`` has the
-    smoke tests that could not run, by node; the outcome has them under ``later``.
+    smoke tests that could not run, by node; the outcome has them under ``later``. ``held`` has the reason for each
+    failed host that is not to be rolled back. A step sets ``step_result`` if its title is not what it has done.
 
     The working state of a step is no field of a context: the step declares a ``RunState``.
     """
@@ -55,6 +56,8 @@ class RunContext:
     measures: dict[str, Any] = field(default_factory=dict)
     later: dict[str, str] = field(default_factory=dict)
     untested: dict[str, str] = field(default_factory=dict)
+    held: dict[str, str] = field(default_factory=dict)
+    step_result: str = ""
     warnings: list[str] = field(default_factory=list)
     earlier_facts: list[dict[str, Any]] = field(default_factory=list)
     _state: dict[RunState[Any], Any] = field(default_factory=dict)
@@ -123,6 +126,11 @@ class RunContext:
     @property
     def verify_image(self) -> str:
         """Return the image of the verification pods."""
+        raise NotImplementedError
+
+    @property
+    def verify_addresses(self) -> tuple[str, ...]:
+        """Return the addresses that pods must reach."""
         raise NotImplementedError
 
     @property

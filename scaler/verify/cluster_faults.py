@@ -1,6 +1,6 @@
-"""Decide whether a failed smoke test of DNS or of the second IP family is the fault of the node or of the cluster.
+"""Decide whether a failed smoke test of DNS, the second IP family or an address is the fault of the node.
 
-A cluster can run with broken DNS or a broken second family, so such a check fails a node only if other nodes pass it.
+A cluster can run while one of these is broken, so such a check fails a node only if other nodes pass it.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.parallel import Threads
 from scaler.verify.checks import dual_stack
+from scaler.verify.checks.addresses import REACHES_ADDRESSES, check_of
 from scaler.verify.checks.services import DNS_ANSWERS
 from scaler.verify.peers import PEERS
 
@@ -22,13 +23,15 @@ if TYPE_CHECKING:
     from scaler.verify.checks import ShellCheck
     from scaler.verify.verification import Verification
 
-CHECKS = frozenset(check.name for check in (DNS_ANSWERS, *dual_stack.CHECKS))
+CHECKS = frozenset(check.name for check in (DNS_ANSWERS, REACHES_ADDRESSES, *dual_stack.CHECKS))
 _BETWEEN_NODES = (dual_stack.REACHED, dual_stack.REACHES)
 # Each check holds a connection to the API server.
 _AT_ONCE = 48
 
 
-def recheck(verification: Verification, results: Sequence[NodeResult], old: Sequence[Node]) -> list[NodeResult]:
+def recheck(
+    verification: Verification, results: Sequence[NodeResult], old: Sequence[Node], addresses: Sequence[str]
+) -> list[NodeResult]:
     """Return ``results`` after repeating the failed CHECKS, which also run on ``old`` nodes for comparison.
 
     A check that other nodes fail too becomes ``not run``. A node that has failed any other check is not tested again.
@@ -43,6 +46,7 @@ def recheck(verification: Verification, results: Sequence[NodeResult], old: Sequ
     witnesses = [name for name in (*others, *healthy) if name in running]
     comparison = _Comparison(verification, {name: by_node[name] for name in suspects})
     comparison.judge_dns(witnesses)
+    comparison.judge_addresses(witnesses, addresses)
     dual = [name for name in witnesses if running[name].second_ip][: PEERS + 1]
     comparison.judge_second_family(dual, {node.name for node in old if _is_dual_stack(node)})
     return list((by_node | comparison.results).values())
@@ -65,6 +69,29 @@ class _Comparison:
             # node.
             working = sum((DNS_ANSWERS, name) in passed for name in witnesses)
             self._update_results(DNS_ANSWERS, passed, passes_elsewhere=working > 0 and 2 * working >= len(witnesses))
+
+    def judge_addresses(self, witnesses: Sequence[str], addresses: Sequence[str]) -> None:
+        """Try each address again; a second failure counts only if another node reaches that address."""
+        names = self._nodes_failing(REACHES_ADDRESSES)
+        if not names:
+            return
+        checks = {address: check_of(address) for address in addresses}
+        passed = self._run((check, name, name) for check in checks.values() for name in (*witnesses, *names))
+        reached_by = dict(reversed(passed.keys()))
+        for name in names:
+            result = next(each for each in self.results[name].failed if each.check == REACHES_ADDRESSES.name)
+            missed = {
+                address: reached_by.get(check) for address, check in checks.items() if (check, name) not in passed
+            }
+            if own := [f"a pod on {other} reaches {address}" for address, other in missed.items() if other]:
+                update = {
+                    "reason": f"{result.reason}, but {', '.join(own)}: check firewalls and allow-lists for {name}"
+                }
+            elif missed:
+                update = {"outcome": "not run", "reason": f"{result.reason}, and no other node connects either"}
+            else:
+                update = {"outcome": "passed", "reason": ""}
+            self.results[name] = self.results[name].with_checks([result.model_copy(update=update)])
 
     def judge_second_family(self, witnesses: Sequence[str], dual_stack_nodes: set[str]) -> None:
         """Decide whether the second IP family fails only on the suspects: between pods, then through the Service."""

@@ -50,6 +50,7 @@ class FakeKube(Kube):
     ``pod_answers``           the output of a script in a pod on a node; ``pod_log`` its log
     ``pod_ends``              whether a deleted pod ends at once; its controller creates another on an uncordoned node
     ``pod_has_ipv6``          whether pods on a node get a second address; ``dual_stack`` whether Services can
+    ``pod_statuses``          the status of pods that do not start, by name
     ``pod_fits``              whether the scheduler may place a test pod on a node
     ``kubelet_fails``         why the API servers get no answer from a node's kubelet
     ``requests``, ``evicted``   the requests, and the pods that it evicted, in order
@@ -80,6 +81,7 @@ class FakeKube(Kube):
         self.pod_answers: Callable[[str, str], str] = all_well
         self.pod_starts: Callable[[str], bool] = lambda _: True
         self.pod_has_ipv6: Callable[[str], bool] = lambda _: False
+        self.pod_statuses: dict[str, JsonObject] = {}
         self.dual_stack = False
         self.pod_fits: Callable[[str], bool] = lambda _: True
         self.pod_ends: Callable[[str], bool] = lambda _: True
@@ -413,6 +415,9 @@ class FakeKube(Kube):
     def _start_pods(self) -> None:
         for number, pod in enumerate(self._all("Pod")):
             if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}:
+                continue
+            if status := self.pod_statuses.get(pod["metadata"]["name"]):
+                pod["status"] = status
                 continue
             if wanted := pod["spec"].get("affinity"):
                 terms = wanted["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]

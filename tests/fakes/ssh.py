@@ -136,6 +136,8 @@ class FakeSsh:
                 return machine.restarted()
             case [_, "-", "running.read"]:
                 return machine.runs()
+            case [_, "-", "node.setup.read_running"]:
+                return SshResult(0, json.dumps(machine.facts.get("setup", {})), "")
             case [_, "--version"]:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
             case [_, "-", "probe.read" | "system.read"]:

@@ -26,6 +26,7 @@ pytestmark = pytest.mark.long
 # What the lab's cluster has none of.
 ABSENT = {
     "dns-outside",
+    "reaches-addresses",
     *(check.name for check in verify_checks.choose_checks(["dual-stack"])),
     "load-balancer",
     "network-policy",

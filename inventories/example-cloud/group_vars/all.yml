@@ -42,6 +42,13 @@ admin_kubeconfig: admin.kubeconfig
 # {namespace: platform, labels: {team: platform}}.
 # verify_pods: {}
 
+# TCP addresses that pods must reach, like ["db.example.com:5432"]. The smoke tests and scaler verify connect to each.
+# verify_addresses: []
+
+# If a DaemonSet runs on other nodes and fails on a new one, warn names its pod in the result. require waits for the
+# pod, and the node fails --verify without it.
+# verify_daemonsets: warn
+
 # Other addresses of the cloud's services, by name: a private endpoint or a proxy.
 # endpoints:
 #   tke: https://tke.internal.tencentcloudapi.com

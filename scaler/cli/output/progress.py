@@ -111,7 +111,8 @@ class ProgressPrinter:
             self._rolling_back.clear()
         if event.kind == "step-done" and event.hosts:
             seconds = (event.at - self._began).total_seconds() if self._began else 0.0
-            self._report.err.print(f"✓ {steps.find(event.step).title}: {self._names(event.hosts)} ({seconds:.1f} s)")
+            result = event.message or steps.find(event.step).title
+            self._report.err.print(f"✓ {result}: {self._names(event.hosts)} ({seconds:.1f} s)")
 
     def _print_results(self) -> None:
         """Print the hosts that have failed or were rolled back since the last call."""

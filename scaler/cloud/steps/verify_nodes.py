@@ -10,7 +10,7 @@ from scaler.cloud.steps.discard import discard
 from scaler.errors import PartialError, ScalerError
 from scaler.gateways import kube
 from scaler.model.run_state import RunState
-from scaler.steps.workers import smoke_tests
+from scaler.steps.workers import daemon_pods, smoke_tests
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -34,7 +34,7 @@ class PoolNodesVerified:
     def describe(self, plan: PoolPlan, settings: ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
         which = "each node of the pool" if _tests_all(plan) else "each new node"
-        return [f"Test {which}.", smoke_tests.describe_smoke_tests(settings.verify_image, settings.verify_pods)]
+        return [f"Test {which}.", *smoke_tests.describe_smoke_tests(settings)]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Start one pod on each node, and some on other nodes of the cluster, and run all checks."""
@@ -57,6 +57,11 @@ class PoolNodesVerified:
                 f"pool {name}: its nodes are Ready, but the smoke tests could not run: {e.message}",
                 hint=f"the nodes stay schedulable; {e.hint}",
             ) from e
+        passed = [each for each in chosen if each not in failed]
+        if context.cluster.settings.verify_daemonsets == "require":
+            failed |= daemon_pods.require(context, passed)
+        else:
+            daemon_pods.report(context, passed)
         if not failed:
             return {}
         context[_FAILED_UIDS] = {chosen[each].metadata.uid for each in failed}

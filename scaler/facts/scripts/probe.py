@@ -24,6 +24,7 @@ from scaler.facts.scripts.common import (
     read_text,
     server_version,
 )
+from scaler.facts.scripts.node.setup import read_new as read_setup
 from scaler.facts.scripts.services import read as read_services
 from scaler.facts.scripts.system import read as read_system
 from scaler.facts.scripts.timeouts import limit_text, scaled
@@ -202,6 +203,7 @@ def read(**request: Any) -> Json:
         "modules": kernel_modules(request["modules"]),
         "programs": [name for name in request["programs"] if shutil.which(name, path=SYSTEM_PATH)],
         "links": links(),
+        "setup": read_setup(request.get("resolv_confs", [])),
         "active": [name for name in request["units"] if output("systemctl", "is-active", name) == "active\n"],
         "time": time.time(),
         **read_boot(request["sysctls"]),

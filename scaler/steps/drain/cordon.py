@@ -10,7 +10,7 @@ from scaler.install.installer import node_installer
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same, not_planned
-from scaler.steps.workers import kept_marks
+from scaler.steps.workers import daemon_pods, kept_marks, startup_taint
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -66,15 +66,19 @@ class UncordonNodes(NoUndo):
         return [f"Leave the node cordoned, as {like} is." if like else "Uncordon the node."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Uncordon all hosts' nodes."""
+        """Uncordon all hosts' nodes, and report the DaemonSets that fail there."""
         names = [host.name for host in hosts]
-        if not node_installer(context.plan).cordoned_like:
+        if like := node_installer(context.plan).cordoned_like:
+            context.step_result = f"Nodes left cordoned, like {like}"
+        else:
             context.kube.uncordon(names)
         context.kube.annotate(names, {RUN_ANNOTATION: None})
         try:
             kept_marks.forget(context.kube, context.plan.marks, hosts)
         except ScalerError as e:
             context.warn(f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}")
+        if context.cluster.settings.verify_daemonsets == "warn":
+            daemon_pods.report(context, names, were_tainted=bool(startup_taint.candidates(context.plan)))
         return {}
 
 

@@ -6,14 +6,16 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import SilentServerError
+from scaler.gateways.kube import SilentServerError, nodes
 from scaler.model.summaries import host_list, shown
 from scaler.model.verification import Result
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
-from scaler.steps.workers import readiness
+from scaler.steps.workers import daemon_pods, readiness
 from scaler.verify import checks, cluster_faults, dns, network_faults
 from scaler.verify.checks import ClusterFeatures, dual_stack
+from scaler.verify.checks.addresses import REACHES_ADDRESSES
 from scaler.verify.checks.services import DNS_ANSWERS
 from scaler.verify.namespace import ScratchNamespace, blocks_joins
 from scaler.verify.peers import PEERS, candidates, choose_peers
@@ -22,6 +24,7 @@ from scaler.verify.verification import Verification, reasons
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
+    from scaler.model.clouds import ManagedCluster
     from scaler.model.inventory import Host, Settings
     from scaler.model.state import Node
     from scaler.model.verification import NodeResult
@@ -37,11 +40,17 @@ def describe_namespace(site: VerifyPods) -> str:
     return f"in namespace {site.namespace}" if site.namespace else "in a temporary namespace"
 
 
-def describe_smoke_tests(image: str, site: VerifyPods) -> str:
+def describe_smoke_tests(settings: Settings | ManagedCluster, *, joins: bool = True) -> list[str]:
     """Describe what the smoke tests will do on each node."""
     lines = (check for check in checks.checks() if isinstance(check, checks.ShellCheck))
-    names = ", ".join(check.name for check in lines if check not in dual_stack.CHECKS)
-    return f"Start a pod of {image} on the node {describe_namespace(site)}. Check in each IP family: logs, {names}."
+    names = ", ".join(check.name for check in lines if check not in {*dual_stack.CHECKS, REACHES_ADDRESSES})
+    where = describe_namespace(settings.verify_pods)
+    text = [f"Start a pod of {settings.verify_image} on the node {where}. Check in each IP family: logs, {names}."]
+    if settings.verify_addresses:
+        text.append(f"Connect from that pod to {', '.join(settings.verify_addresses)}.")
+    if joins and settings.verify_daemonsets == "require":
+        text.append(daemon_pods.REQUIRED)
+    return text
 
 
 def run_smoke_tests(
@@ -72,6 +81,7 @@ def run_smoke_tests(
         with suppress(ScalerError):
             again = {each.node: each for each in _verify(context, names, peers, existing, caches) if each.node in lost}
             results = [again.get(each.node, each) for each in results]
+    results = [_excuse_master(context, each) for each in results]
     old = {node.name for node in existing} - set(names)
     results = [_with_cache(_without_consequences(each), caches.get(each.node)) for each in results]
     _warn_of_cluster_faults(context, [each for each in results if not each.failed])
@@ -85,8 +95,16 @@ def run_smoke_tests(
     return {result.node: reasons(result) for result in results if result.failed}
 
 
+def _excuse_master(context: RunContext, result: NodeResult) -> NodeResult:
+    """Turn a master's failure to reach verify_addresses into a warning: allow-lists often have only workers."""
+    failed = [each for each in result.failed if each.check == REACHES_ADDRESSES.name]
+    if failed and any(node.is_master for node in nodes(context.kube, [result.node])):
+        return result.with_checks([failed[0].model_copy(update={"outcome": "not run"})])
+    return result
+
+
 def _without_consequences(result: NodeResult) -> NodeResult:
-    """Leave out DNS and the second IP family if a more basic check has failed, or did not run for the same reason."""
+    """Leave out ``cluster_faults.CHECKS`` if a more basic check has failed, or did not run for the same reason."""
     basic = result.model_copy(
         update={"checks": tuple(x for x in result.checks if x.check not in cluster_faults.CHECKS)}
     )
@@ -111,6 +129,10 @@ def _warn_of_cluster_faults(context: RunContext, results: Sequence[NodeResult]) 
         why = {r.node: x.reason for r in results for x in r.checks if (x.group, x.outcome) == (group, "not run")}
         if why:
             _warn_unverified(context, what, list(why), next(iter(why.values())))
+    for result in results:
+        for each in result.checks:
+            if (each.check, each.outcome) == (REACHES_ADDRESSES.name, "not run"):
+                _warn_unverified(context, "access to verify_addresses", [result.node], each.reason)
 
 
 def _warn_unverified(context: RunContext, what: str, names: Sequence[str], why: str) -> None:
@@ -134,7 +156,7 @@ def _verify(
     # In a new cluster, the DNS pods wait for the first node.
     if no_dns and names and not context.plan.creates_cluster:
         _warn_unverified(context, "DNS", names, no_dns)
-    features = ClusterFeatures(dns="" if no_dns else "kube-dns")
+    features = ClusterFeatures(dns="" if no_dns else "kube-dns", addresses=context.verify_addresses)
     verification = Verification(where, features, checks.checks(), image=context.verify_image, quick=True)
     results: list[NodeResult] = []
     try:
@@ -150,7 +172,8 @@ def _verify(
             results = network_faults.recheck(verification, results, usable)
         by_name = {node.name: node for node in existing if node.name not in {*names, *verification.unusable}}
         ordered = dict.fromkeys([*(name for each in results for name in each.peers), *peers.names, *peers.spare])
-        results = cluster_faults.recheck(verification, results, [by_name[name] for name in ordered if name in by_name])
+        old = [by_name[name] for name in ordered if name in by_name]
+        results = cluster_faults.recheck(verification, results, old, context.verify_addresses)
         single = [
             r.node for r in results for x in r.checks if (x.check, x.outcome) == (dual_stack.ADDRESS.name, "not there")
         ]
@@ -192,8 +215,7 @@ class RunSmokeTests:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan
-        return [describe_smoke_tests(settings.verify_image, settings.verify_pods)]
+        return describe_smoke_tests(settings, joins=bool(plan.joining))
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""
@@ -202,6 +224,10 @@ class RunSmokeTests:
         existing = candidates(context.kube, names, masters)
         failures = run_smoke_tests(context, names, existing, masters, context.cluster.hosts())
         failures |= readiness.wait_until_stable(context, [name for name in names if name not in failures])
+        if context.cluster.settings.verify_daemonsets == "require":
+            # A node that was rebooted or upgraded is not new.
+            joining = [node.name for node in nodes(context.kube, names) if RUN_ANNOTATION in node.metadata.annotations]
+            failures |= daemon_pods.hold_failing(context, [name for name in joining if name not in failures])
         return {
             host.name: failures[host.name] + failing_units(context, host) for host in hosts if host.name in failures
         }

@@ -80,6 +80,7 @@ class ClusterFeatures(NamedTuple):
     balancer: str = ""
     user_namespaces: frozenset[str] = frozenset()
     pod_networks: Mapping[str, Sequence[str]] = {}
+    addresses: tuple[str, ...] = ()
 
 
 class Peer(NamedTuple):

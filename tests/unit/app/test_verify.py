@@ -254,6 +254,7 @@ def test_the_envelope_has_every_check_of_every_node() -> None:
     first = envelope["data"]["nodes"][0]
     assert set(first) == {"node", "peers", "seconds", "stages", "checks"}
     assert {each["check"] for each in first["checks"]} == {
+        "reaches-addresses",
         "exec-answers",
         "logs-answer",
         "pod-life",

@@ -165,6 +165,7 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("system", {"python": "3.5.3"}, "has Python 3.5.3, 3.6 is needed"),
     ("system", {"systemd_version": "219", "becomes": "etcd"}, "has systemd 219"),
     ("balancer", {"balancers": {"haproxy": "1.5.18"}}, "has haproxy 1.5.18, 1.8 or newer is needed"),
+    ("name_servers", {"setup": {"name_servers": {"/etc/resolv.conf": ["127.0.1.1"]}}}, "name server 127.0.1.1"),
     ("container", {"container": "lxc", "may_lower_oom_score": False}, "is a container (lxc)"),
     ("firewalld", {"firewalld": {"runtime": [{"name": "public"}, TRUSTED]}}, "rejects the packets of pods"),
     ("network_manager", {"network_manager": {}, "cluster": CALICO}, "NetworkManager may take over cali*"),
@@ -181,7 +182,8 @@ def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[s
 
 def test_every_check_has_a_fault_that_it_finds() -> None:
     names = [check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks]
-    assert sorted(names) == sorted({check for check, _, _ in FAULTS})
+    only_warning = {"running_nodes"}
+    assert sorted(names) == sorted({check for check, _, _ in FAULTS} | only_warning)
 
 
 @pytest.mark.parametrize(("offset", "warnings"), [(0.5, 0), (0.7, 1), (1.9, 1), (2.0, 1)])

@@ -77,6 +77,7 @@ def test_smoke_tests_are_a_subset_of_all_checks() -> None:
     assert quick == {
         "exec-answers",
         "logs-answer",
+        "reaches-addresses",
         "reached-from-old-node",
         "reaches-old-node",
         "service-answers",
@@ -91,6 +92,7 @@ def test_checks_are_chosen_by_name_by_group_and_as_those_of_a_join() -> None:
     assert {check.group for check in checks.choose_checks(["services", "dns"])} == {"services", "dns"}
     assert checks.choose_checks(["join"]) == checks.checks()
     assert {check.name for check in checks.choose_checks(["join"], ["access", "dns", "dual-stack"])} == {
+        "reaches-addresses",
         "reached-from-old-node",
         "reaches-old-node",
         "service-answers",

@@ -114,6 +114,19 @@ def test_a_failed_node_is_reported_with_its_reason_and_stays() -> None:
     assert (rig.cloud.web.target, rig.cloud.sizes) == (4, [4])
 
 
+def test_a_failing_daemonset_is_a_warning_unless_it_is_required() -> None:
+    def grow(mode: str) -> Outcome:
+        rig = Rig()
+        rig.kube.add("DaemonSet", "agent", "default", status={"numberReady": 3})
+        rig.kube.add_pod("agent-x", "web-3", "DaemonSet/agent", phase="Failed")["status"]["reason"] = "OutOfmemory"
+        own = rig.context(rig.plan(3))
+        own.cluster = CloudCluster(directory=Path(), settings=SETTINGS.model_copy(update={"verify_daemonsets": mode}))
+        return Engine(own, []).run()
+
+    assert "agent-x: OutOfmemory" in grow("warn").warnings[-1]
+    assert "agent-x: OutOfmemory" in error(grow("require")).message
+
+
 def test_a_pod_that_does_not_start_fails_its_node() -> None:
     rig = Rig()
     rig.kube.pod_starts = lambda node: node != "web-3"

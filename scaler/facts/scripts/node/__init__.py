@@ -1,0 +1,1 @@
+"""Scripts that read a host as a node."""

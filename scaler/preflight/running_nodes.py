@@ -1,0 +1,123 @@
+"""Warn of runtime settings and programs that running nodes have, and that a new host will lack.
+
+Messages have only the names of settings and files, since any value may be a secret.
+"""
+
+from __future__ import annotations
+
+import tomllib
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING
+
+from scaler.facts.scripts.node.setup import CERTS
+from scaler.model.redaction import redact
+from scaler.preflight import Check, NewHost, Violation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.model.facts import NodeSetup
+
+# The settings of templates/containerd/config.toml.j2, and the keys that only describe a file.
+_OWN_SETTINGS = {
+    "version",
+    "imports",
+    "sandbox_image",
+    "pinned_images.sandbox",
+    "restrict_oom_score_adj",
+    "cni.bin_dir",
+    "cni.bin_dirs",
+    "cni.conf_dir",
+    "containerd.runtimes.runc.runtime_type",
+    "containerd.runtimes.runc.options.SystemdCgroup",
+}
+# Versions of the configuration have the same settings under different plugins.
+_CRI_PLUGINS = ("cri", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.images", "io.containerd.cri.v1.runtime")
+_MAX_LISTED = 12
+
+
+def _check(subject: NewHost) -> Iterator[Violation]:
+    node_by_difference: dict[tuple[str, str], str] = {}
+    for name, node in subject.running.items():
+        for difference in _differences(subject, node):
+            node_by_difference.setdefault(difference, name)
+    for (what, remedy), name in node_by_difference.items():
+        # A plan shows only the message of a warning.
+        yield Violation(f"will lack what {name} has: {what}; if pods need that, {remedy}", warning=True)
+
+
+def _differences(subject: NewHost, node: NodeSetup) -> Iterator[tuple[str, str]]:
+    """Yield each difference from ``node`` with its remedy."""
+    new, settings, model = subject.facts.setup, subject.cluster.settings, subject.model
+    programs = [name for name in node.programs if name not in new.programs and not (model and model.path_of(name))]
+    if programs:
+        yield f"programs for volumes or runtimes ({_listed(programs)})", "install their packages"
+    if model:
+        # The installer compares the files of a running node with the model, and with the new host.
+        return
+    for path, text in node.configs.items():
+        if keys := _added_settings(text, node.default_config, has_mirrors=bool(settings.registry_mirrors)):
+            mirrors = "set registry_mirrors, or " if any(key.startswith("registry.") for key in keys) else ""
+            yield f"settings in {path} ({_listed(keys)})", f"{mirrors}add them after the join and restart containerd"
+    if files := [path for path in sorted(node.files) if not _will_have(subject, node, path)]:
+        yield f"files for registries ({_listed(files)})", "copy them, or set registry_mirrors for a hosts.toml"
+    if node.has_proxy and not (new.has_proxy or settings.containerd_proxy):
+        yield "a proxy for containerd", "set containerd_proxy"
+
+
+def _added_settings(text: str, default_config: str, *, has_mirrors: bool) -> list[str]:
+    """Return the keys of a configuration whose values are neither scaler's nor containerd's defaults."""
+    expected = _parse(default_config)
+    if has_mirrors:
+        expected["registry.config_path"] = CERTS
+    added = []
+    for key, value in _parse(text).items():
+        differs = value != expected[key] if key in expected else bool(value)
+        if differs and key not in _OWN_SETTINGS:
+            added.append(key)
+    return added
+
+
+def _will_have(subject: NewHost, node: NodeSetup, path: str) -> bool:
+    """Return whether the new host has the file of ``node`` already, or gets an equivalent from registry_mirrors."""
+    registry = PurePosixPath(path).parent.name
+    mirrors = subject.cluster.settings.registry_mirrors.get(registry)
+    if mirrors is None or path not in node.registry_hosts:
+        return subject.facts.setup.files.get(path) == node.files[path]
+    settings = _parse(node.registry_hosts[path])
+    server = str(settings.pop("server", "")).rstrip("/")
+    if server not in {"", f"https://{registry}", "https://registry-1.docker.io", *mirrors}:
+        return False
+    for url in mirrors:
+        settings.pop(f"host.{url}.capabilities", None)
+        settings.pop(f"host.{url}.override_path", None)
+        if url.startswith("http://"):
+            settings.pop(f"host.{url}.skip_verify", None)
+    return not any(settings.values())
+
+
+def _parse(text: str) -> dict[str, object]:
+    """Return the values of a TOML text by their dotted keys; those of the CRI are without the plugin's name."""
+    try:
+        return dict(_flatten(tomllib.loads(text), ""))
+    except tomllib.TOMLDecodeError:
+        return {"text that is not valid TOML": True}
+
+
+def _flatten(table: Mapping[str, object], prefix: str) -> Iterator[tuple[str, object]]:
+    for name, value in table.items():
+        if not isinstance(value, dict):
+            yield prefix + name, value
+        elif prefix == "plugins." and name in _CRI_PLUGINS:
+            yield from _flatten(value, "")
+        else:
+            yield from _flatten(value, f"{prefix}{name.rstrip('/')}.")
+
+
+def _listed(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
+    # A key can be a URL with a login.
+    return ", ".join(map(redact, names[:_MAX_LISTED])) + more
+
+
+CHECKS = [Check("running_nodes", _check, of_nodes=True)]
