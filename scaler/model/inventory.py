@@ -209,6 +209,8 @@ class Settings(WrittenValue):
     pause_image: ImageName = "registry.k8s.io/pause:3.9"
     verify_image: ImageName = "docker.io/library/busybox:1.36"
     verify_pods: VerifyPods = VerifyPods()
+    verify_addresses: tuple[Endpoint, ...] = ()
+    verify_daemonsets: Literal["warn", "require"] = "warn"
     coredns_image: ImageName | Literal[""] = ""
     coredns_forward: str = Field(default="/etc/resolv.conf", pattern=r"^[\w./:\[\] -]*$")
     images: tuple[ArchivePath, ...] = ()

@@ -252,6 +252,13 @@ runc_version: "1.4.5"
 # {namespace: platform, labels: {team: platform}}
 # verify_pods: {}
 
+# TCP addresses that pods must reach, like ["db.example.com:5432"]. The smoke tests and scaler verify connect to each.
+# verify_addresses: []
+
+# If a DaemonSet runs on other nodes and fails on a new one, warn names its pod in the result. require waits for the
+# pod, and keeps the node cordoned without it.
+# verify_daemonsets: warn
+
 # Image of CoreDNS, like registry.k8s.io/coredns/coredns:v1.12.1: scaler init deploys it as the cluster's DNS at
 # cluster_dns. Empty: deploy a DNS yourself. Until then, pods cannot resolve names.
 # coredns_image: ""

@@ -70,6 +70,9 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
         return
     yield Grant("watch patch delete", "nodes")
     yield Grant("get list", "pods")
+    # The pods of DaemonSets on new nodes.
+    yield Grant("list", "daemonsets", "apps")
+    yield Grant("list", "events")
     yield from _own_nodes(cluster) if isinstance(cluster, Cluster) else [Grant("get", "configmaps", namespace=_SYSTEM)]
     changes = (HOST_CHANGES if isinstance(cluster, Cluster) else POOL_CHANGES).values()
     steps = {step for change in changes if action.do in change.job_actions for step in change.all_steps}
