@@ -151,6 +151,8 @@ class FakeSsh:
             case [_, "-", "rejoin.node.move_kubelet"]:
                 machine.kubelet_server = request_of(stdin)["server"]
                 return SshResult(0, "{}", "")
+            case [_, "-", "node.setup.read_running"]:
+                return SshResult(0, json.dumps(machine.facts.get("setup", {})), "")
             case [_, "--version"]:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
             case [_, "-", "probe.read" | "system.read"]:
