@@ -515,7 +515,10 @@ def test_a_host_that_cannot_load_libzstd_requests_gzip(
     monkeypatch.setattr("scaler_zstd.library", lambda: None)
     (tmp_path / "sent" / BOOT_ID).mkdir(parents=True)
     with tarfile.open(archive) as members:
-        members.extractall(tmp_path / "sent" / BOOT_ID, filter="data")
+        (member,) = members
+        content = members.extractfile(member)
+        assert content
+        (tmp_path / "sent" / BOOT_ID / member.name).write_bytes(content.read())
     reply = asked(binary(tmp_path / "kubelet", text), state="present", sent=str(tmp_path / "sent"))
     assert (reply["missing"], reply["zstd"]) == ([sha256(text)], False)
 

@@ -84,7 +84,9 @@ def test_systemd_verifies_the_units(place: Path, *, own_manager: bool) -> None:
     files = sorted(str(path) for path in place.iterdir())
     assert len(files) == 4
     done = analysed("verify", "--man=no", "--recursive-errors=no", *files)
-    assert (done.returncode, [line for line in done.stderr.splitlines() if str(place) in line]) == (0, [])
+    # The units name the user who runs the tests, and systemd warns if that is nobody.
+    complaints = [line for line in done.stderr.splitlines() if str(place) in line and "Special user nobody" not in line]
+    assert (done.returncode, complaints) == (0, [])
 
 
 def test_systemd_calls_the_exposure_of_the_services_ok(place: Path) -> None:

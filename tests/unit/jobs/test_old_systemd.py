@@ -90,8 +90,9 @@ def test_a_credential_needs_a_readable_file_before_247(tmp_path: Path, downgrade
     check(credential="slack", file=str(file))
     with pytest.raises(InputError, match=r"slack .*247.* 243"):
         check(credential="slack")
+    other = next(each.pw_name for each in pwd.getpwall() if each.pw_uid not in {0, os.getuid()})
     with pytest.raises(InputError, match="needs systemd 247"):
-        check("nobody", credential="slack", file=str(file))
+        check(other, credential="slack", file=str(file))
 
 
 def test_a_user_name_with_a_dot_is_written_as_its_number(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
