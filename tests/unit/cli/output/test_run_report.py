@@ -200,8 +200,9 @@ def test_every_run_of_a_release_has_all_its_steps_in_order(path: Path) -> None:
     steps = {host: [span.step for span in lane.spans if not span.undo] for lane in lanes for host in lane.hosts}
     assert steps == run.begun
     assert all(0 <= span.begin <= span.end <= run.seconds for lane in lanes for span in lane.spans)
-    assert ({lane.state for lane in lanes} == {"done"}) == (run.status == "done")
-    assert membership.rows(run, run.events)
+    assert all(lane.state == "done" for lane in lanes) == (run.status == "done")
+    # The run that abandons another has no hosts.
+    assert (lanes and membership.rows(run, run.events)) or run.change == "abandon"
 
 
 def test_the_size_of_a_pool_is_not_claimed_after_a_failure() -> None:
