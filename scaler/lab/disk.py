@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.lab.tools import do, wait_until
+from scaler.errors import LabError
+from scaler.gateways.timeouts import scaled
+from scaler.lab.mounts import holders, read_mounts
+from scaler.lab.tools import do, within
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
 # system.
 REAL = {"containerd": "/var/lib/containerd", "kubelet": "/var/lib/kubelet", "etcd": "/var/lib/etcd"}
 _NEEDS_LOOP = "the lab needs loop devices and ext4 on this machine (modprobe loop)"
+_RELEASE_SECONDS = 60
 
 
 @dataclass(frozen=True)
@@ -93,7 +96,7 @@ class Disk:
         for point in (self.root, self.mount):
             with contextlib.suppress(OSError):
                 point.rmdir()
-        wait_until(lambda: not loops_on(self.directory), f"the loop device of {self.image} is freed", timeout=60)
+        wait_for_loops(self.directory)
 
     def fill(self, leave: int) -> None:
         """Fill the disk up to ``leave`` free bytes.
@@ -145,11 +148,7 @@ class Disk:
 
 def mounts_below(directory: Path) -> list[Path]:
     """Return every mount point at or below ``directory``, in the order in which they can be unmounted."""
-    points = []
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
-        point = re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), line.split()[4])
-        if Path(point).is_relative_to(directory):
-            points.append(Path(point))
+    points = [point for point, _ in read_mounts() if point.is_relative_to(directory)]
     return points[::-1]
 
 
@@ -172,7 +171,23 @@ def unmount_below(directory: Path) -> None:
             do(["umount", str(point)], check=False)
         return not mounts_below(directory)
 
-    wait_until(clean, f"{directory} is unmounted", timeout=60)
+    if not within(_RELEASE_SECONDS, clean) and (left := mounts_below(directory)):
+        raise _in_use(directory, f"{left[0]} is still mounted")
+
+
+def wait_for_loops(directory: Path) -> None:
+    """Wait until the loop devices of the unmounted images in ``directory`` are released."""
+    if not within(_RELEASE_SECONDS, lambda: not loops_on(directory)) and (left := loops_on(directory)):
+        raise _in_use(directory, f"/dev/{left[0]}, a disk in {directory}, is still in use")
+
+
+def _in_use(directory: Path, what: str) -> LabError:
+    found = holders(directory, loops_on(directory))
+    step = (
+        "stop these processes" if found else "no process is seen to hold it: check lsns --type mnt and losetup --list"
+    )
+    message = "\n".join([f"{what} after {scaled(_RELEASE_SECONDS):g} s", *found])
+    return LabError(message, hint=f"{step}, then run the same command again")
 
 
 def loops_on(directory: Path) -> list[str]:

@@ -74,7 +74,9 @@ class NspawnHost(LabMachine):
         cgroups.kill(self._cgroup)
         cgroups.remove(self._cgroup)
         wait_until(
-            lambda: not network.exists(self.lab.link(self.spec)), f"{self.name} lets go of its cable", timeout=10
+            lambda: not network.exists(self.lab.link(self.spec)),
+            f"the network link of {self.name} is removed",
+            timeout=10,
         )
         self._tidy()
 
@@ -85,7 +87,7 @@ class NspawnHost(LabMachine):
             self.power_on()
             return
         cgroups.send(self._cgroup, before, _REBOOT)
-        wait_until(lambda: self.leader not in {None, before}, f"{self.name} comes back", timeout=timeout)
+        wait_until(lambda: self.leader not in {None, before}, f"{self.name} has rebooted", timeout=timeout)
         self.power_on(timeout=timeout)
 
     def fill(self, *, leave_bytes: int = 0) -> None:

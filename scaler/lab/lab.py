@@ -14,12 +14,11 @@ from scaler.errors import LabError
 from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, network, record
 from scaler.lab.base import RELEASES, ensure_base
-from scaler.lab.disk import Disk, loops_on, mounts_below, share, unmount_below
+from scaler.lab.disk import Disk, mounts_below, share, unmount_below, wait_for_loops
 from scaler.lab.host import NspawnHost
 from scaler.lab.keys import ensure_key
 from scaler.lab.layout import CGROUP_ROOT, DEFAULT_PARENT, RUNTIME, Lab, check_name
 from scaler.lab.record import LabRecord
-from scaler.lab.tools import wait_until
 from scaler.lab.vm import image
 from scaler.lab.vm.host import QEMU, VirtualMachine
 
@@ -167,7 +166,7 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
         cgroups.remove(lab.cgroup)
         progress("all hosts are off")
         unmount_below(lab.root)
-        wait_until(lambda: not loops_on(lab.root), f"the loop devices of lab {name} are freed", timeout=60)
+        wait_for_loops(lab.root)
         with _machine_locked():
             network.remove(lab)
             cgroups.remove_if_empty(CGROUP_ROOT)

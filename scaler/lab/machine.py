@@ -109,8 +109,8 @@ class LabMachine(ABC):
                 raise LabError(f"{self.name} did not start: {self._end_of_console()}", hint=f"see {self.console}")
             return self.answers()
 
-        what = f"{self.name} answers on {self.ssh_address} (console: {self.console})"
-        wait_until(up, what, timeout=timeout or self.boot_seconds)
+        what = f"{self.name} answers on {self.ssh_address}"
+        wait_until(up, what, timeout=timeout or self.boot_seconds, hint=f"see its console: {self.console}")
 
     def reset(self) -> None:
         """Reset the host to a new installation, powered off. It keeps its name, address, machine ID and host key."""

@@ -7,9 +7,12 @@ from typing import TYPE_CHECKING
 from scaler.errors import LabError
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.process import Completed, ProcessError, run
+from scaler.gateways.timeouts import scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
+
+_RETRY = "check the load and the free memory of this machine, then run the same command again"
 
 
 def do(
@@ -33,7 +36,7 @@ def within(seconds: float, condition: Callable[[], bool], *, every: float = 0.03
     return not wait_while(SystemClock(), lambda: not condition(), timeout=seconds, every=every)
 
 
-def wait_until(condition: Callable[[], bool], what: str, *, timeout: float) -> None:
-    """Wait until ``condition`` holds. Raise LabError if it does not within ``timeout`` seconds."""
+def wait_until(condition: Callable[[], bool], what: str, *, timeout: float, hint: str = _RETRY) -> None:
+    """Wait until ``condition`` holds, which ``what`` says in words; raises LabError after ``timeout`` seconds."""
     if not within(timeout, condition):
-        raise LabError(f"{what}: not within {timeout:g} s")
+        raise LabError(f"timed out after {scaled(timeout):g} s waiting until {what}", hint=hint)

@@ -81,7 +81,7 @@ def test_a_failed_program_is_the_labs_failure_with_what_to_do() -> None:
 
 
 def test_a_wait_ends() -> None:
-    with pytest.raises(LabError, match="the moon is blue: not within 0"):
+    with pytest.raises(LabError, match="timed out after 0 s waiting until the moon is blue"):
         wait_until(lambda: False, "the moon is blue", timeout=0)
 
 

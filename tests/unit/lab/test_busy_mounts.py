@@ -1,0 +1,67 @@
+"""A disk that cannot be released is reported with the process that holds it."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler.errors import LabError
+from scaler.lab import disk, tools
+from tests.fakes.clock import FakeClock
+from tests.messages import naming
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+pytestmark = [pytest.mark.lab, pytest.mark.skipif(os.geteuid() != 0, reason="only root mounts")]
+
+
+class HastyClock(FakeClock):
+    def sleep(self, seconds: float) -> None:
+        super().sleep(1000 * seconds)
+
+
+@pytest.fixture
+def mounted(tmp_path: Path) -> Iterator[disk.Disk]:
+    own = disk.Disk(tmp_path / "a host", size=8 << 20, base=tmp_path)
+    own.mount.mkdir(parents=True)
+    tools.do(["mkfs.ext4", "-q", str(own.image), "8M"])
+    tools.do(["mount", "-o", "loop", str(own.image), str(own.mount)])
+    yield own
+    own.detach()
+
+
+@contextmanager
+def holding(*prefix: str, cwd: Path | None = None) -> Iterator[int]:
+    """Run a process during the block, in which timeouts expire at once; yield its ID."""
+    argv = [*prefix, "sh", "-c", "echo; read line"]
+    with (
+        subprocess.Popen(argv, cwd=cwd, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process,
+        pytest.MonkeyPatch.context() as patched,
+    ):
+        assert process.stdout
+        assert process.stdout.readline()
+        patched.setattr(tools, "SystemClock", HastyClock)
+        yield process.pid
+
+
+def test_a_busy_mount_is_reported_with_its_user(mounted: disk.Disk) -> None:
+    with holding(cwd=mounted.mount) as pid, pytest.raises(LabError) as failure:
+        mounted.detach()
+    assert failure.value.message == naming(f"{mounted.mount} is still mounted")
+    assert failure.value.message == naming(f"process {pid} (sh) uses")
+    assert failure.value.hint == naming("stop", "again")
+
+
+def test_a_disk_in_another_mount_namespace_is_reported_with_a_process_there(mounted: disk.Disk, tmp_path: Path) -> None:
+    (elsewhere := tmp_path / "elsewhere").mkdir()
+    bind = ("sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"', str(mounted.mount), str(elsewhere))
+    with holding("unshare", "--mount", *bind) as pid, pytest.raises(LabError) as failure:
+        mounted.detach()
+    assert failure.value.message == naming("still in use")
+    assert failure.value.message == naming(f"process {pid} (sh)", elsewhere, "mount namespace")
