@@ -6,7 +6,7 @@ import os
 import pwd
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
-from functools import partial
+from functools import partial, reduce
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from scaler import __version__
@@ -15,10 +15,11 @@ from scaler.app.identities import read_identities
 from scaler.app.installer import Tracker
 from scaler.app.runs import checkout
 from scaler.app.runs.commit import Committer
+from scaler.app.workers import next_spare
 from scaler.cloud import session as cloud_session
 from scaler.drivers import installer
 from scaler.engine import history, journal, lease, lock, pod_admission, same_cluster
-from scaler.errors import GuardError, InputError, PlanChangedError, ScalerError, StepError
+from scaler.errors import GuardError, InputError, LockedError, PlanChangedError, PreflightError, ScalerError, StepError
 from scaler.gateways.clock import SystemClock, retry
 from scaler.model.clouds import CloudCluster
 from scaler.plan.digest import digest_of
@@ -33,9 +34,12 @@ if TYPE_CHECKING:
     from scaler.engine.runner import Runner
     from scaler.model.inventory import Cluster, Host
 
+    Round = tuple[Plan, Outcome | None]
+
 T = TypeVar("T")
 # How many times in a row another run may change the cluster between planning and running.
 _ATTEMPTS = 5
+_REFUSALS = (PreflightError, GuardError, LockedError)
 
 
 class ChangeCommand(Protocol):
@@ -131,15 +135,16 @@ class Change:
 
     def in_rounds(
         self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Plan]], Plan], options: object
-    ) -> tuple[list[tuple[Plan, Outcome | None]], ScalerError | None]:
+    ) -> tuple[list[Round], ScalerError | None]:
         """Perform plans until one is empty or fails; return the rounds, and the error that prevented a further one.
 
-        ``next_plan`` gets the earlier plans. A failed reboot is no end: ``next_plan`` decides what follows it.
+        ``next_plan`` gets the earlier plans. A failed reboot is no end: ``next_plan`` decides what follows it. Neither
+        is a failed join, if another host on standby can be tried.
         """
-        rounds: list[tuple[Plan, Outcome | None]] = []
+        rounds: list[Round] = []
         self.later_options = options
 
-        def perform_next(session: sessions.Session) -> tuple[Plan, Outcome | None]:
+        def perform_next(session: sessions.Session) -> Round:
             plan = next_plan(session, [earlier for earlier, _ in rounds])
             if any(plan.steps == earlier.steps for earlier, _ in rounds):
                 raise StepError(f"{plan.hosts[-1].name}: the last run had no lasting effect", hint="scaler status")
@@ -147,11 +152,52 @@ class Change:
 
         rounds.append(self.on_hosts(cluster, doing, perform_next))
         try:
-            while (outcome := rounds[-1][1]) and (rounds[-1][0].reboot or not outcome.failed):
-                rounds.append(self.on_hosts(cluster, doing, perform_next))
+            while outcome := rounds[-1][1]:
+                plan = rounds[-1][0]
+                if outcome.failed and not plan.reboot and not next_spare.is_needed(rounds, self.command.warn):
+                    break
+                if not self._add_round(rounds, lambda: self.on_hosts(cluster, doing, perform_next)):
+                    break
         except ScalerError as e:
             return rounds, e
         return rounds, None
+
+    def with_spares(
+        self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Round]], Plan], options: object
+    ) -> tuple[list[Plan], Outcome | None]:
+        """Perform one plan, and further ones for hosts that fail to join; return the plans, and all runs as one."""
+        rounds: list[Round] = []
+        self.later_options = options
+
+        def perform_next(session: sessions.Session) -> Round:
+            plan = next_plan(session, rounds)
+            return plan, self.perform(session, plan)
+
+        rounds.append(self.on_hosts(cluster, doing, perform_next))
+        while next_spare.is_needed(rounds, self.command.warn):
+            if not self._add_round(rounds, lambda: self.on_hosts(cluster, doing, perform_next)):
+                break
+        outcomes = [outcome for _, outcome in rounds if outcome]
+        return [plan for plan, _ in rounds], reduce(next_spare.combine, outcomes) if outcomes else None
+
+    def _add_round(self, rounds: list[Round], perform: Callable[[], Round]) -> bool:
+        """Perform the next round; return False if it was to replace hosts that failed to join, and is refused."""
+        plan, outcome = rounds[-1]
+        failed = ", ".join(next_spare.failed_joins(outcome))
+        if not (outcome and failed):
+            rounds.append(perform())
+            return True
+        self.command.say(f"replacing {failed} from standby")
+        try:
+            following, result = perform()
+        except _REFUSALS as e:
+            self.command.warn(f"{failed} cannot be replaced: {e.message}")
+            return False
+        # A repair may have turned to another worker.
+        if following.leaving == plan.leaving:
+            rounds[-1] = plan, next_spare.as_replaced(outcome, following)
+        rounds.append((following, result))
+        return True
 
     def perform(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run a new ``plan``; None if it is empty, or with --plan."""

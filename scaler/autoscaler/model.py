@@ -11,6 +11,7 @@ from pydantic import Field
 from scaler.model.base import Value
 from scaler.model.inventory import Cluster
 from scaler.model.state import Node
+from scaler.plan.standby import FailedJoin
 
 SCHEME = "scaler://"
 
@@ -19,10 +20,11 @@ Verb = Literal["add-node", "remove-node"]
 
 
 class GroupSnapshot(Value):
-    """The inventory and the Nodes at one moment."""
+    """The inventory, the Nodes, and the hosts whose last join failed, at one moment."""
 
     cluster: Cluster
     nodes: tuple[Node, ...] = ()
+    failed_joins: dict[str, FailedJoin] = Field(default={})
     at: datetime
 
     def node(self, name: str) -> Node | None:
@@ -115,11 +117,13 @@ class NodeReference(Value):
 class RunResult(Value):
     """The result of a run: its exit code, the error of each failed host, and the error of the run itself.
 
-    ``unusable`` are the failed hosts that did not boot, or failed preflight afterwards.
+    ``unusable`` are the failed hosts that did not boot, or failed preflight afterwards. ``failed_joins`` are all
+    that failed for a reason of their own, and were rolled back.
     """
 
     exit_code: int
     failed: dict[str, str] = Field(default={})
     unusable: tuple[str, ...] = ()
+    failed_joins: tuple[str, ...] = ()
     kind: str = ""
     message: str = ""

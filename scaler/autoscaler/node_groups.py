@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from scaler.autoscaler.model import SCHEME, Batch, Failure, GroupInstance, MachineRequest, State
 from scaler.errors import GuardError
 from scaler.plan.drain.annotations import node_protections
-from scaler.plan.standby import StandbyCandidate, pick
+from scaler.plan.standby import MAX_FAILED_JOINS, StandbyCandidate, pick
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -144,13 +144,15 @@ def increase(snapshot: GroupSnapshot, state: State, group: str, delta: int, now:
 
 
 def _pick(snapshot: GroupSnapshot, state: State, group: str, count: int) -> tuple[Host, ...]:
-    """Choose hosts on standby. Those that failed recently or already have a Node come last."""
+    """Choose hosts on standby. Those that failed recently or in their last join, or already have a Node, come last."""
     cluster = snapshot.cluster
     reserved = {request.host for request in state.wishes}
     free = [host for host in cluster.waiting(group) if host.name not in reserved]
     placed = [*cluster.working(), *(host for host in cluster.waiting() if host.name in reserved)]
     doubtful = {host.name for host in free if host.name in state.troubles or snapshot.node(host.name) is not None}
-    preferred = pick([StandbyCandidate(host) for host in free if host.name not in doubtful], placed, {}, count).hosts
+    failed = snapshot.failed_joins
+    usual = [StandbyCandidate(host, failed_join=failed.get(host.name)) for host in free if host.name not in doubtful]
+    preferred = pick(usual, placed, {}, count).hosts
     others = [
         StandbyCandidate(host, warning_count=state.troubles[host.name].times if host.name in state.troubles else 1)
         for host in free
@@ -312,18 +314,25 @@ def end_batch(snapshot: GroupSnapshot, state: State, result: RunResult, now: dat
     if batch is None:
         return state
     state = settle(snapshot, state.model_copy(update={"batch": None}))
+    failed = []
     for host in batch.hosts:
         request = state.request(host)
         # A request that the autoscaler has reversed in the meantime did not fail. It waits for its own run.
         if request is not None and request.out == (batch.verb == "remove-node"):
             state = _record_failure(state, request, result, batch, now)
-            if host in result.unusable:
-                state = _replace_host(snapshot, state, request)
+            failed.append(request)
+    # A host that has joined shows that the cluster is not the cause.
+    some_joined = any(host.name in batch.hosts for host in snapshot.cluster.working())
+    for request in failed:
+        recent = sum(host.name in state.troubles for host in snapshot.cluster.waiting(request.group))
+        worth_a_try = request.host in result.failed_joins and (some_joined or recent < MAX_FAILED_JOINS)
+        if worth_a_try or request.host in result.unusable:
+            state = _replace_host(snapshot, state, request)
     return state
 
 
 def _replace_host(snapshot: GroupSnapshot, state: State, request: MachineRequest) -> State:
-    """Give the request of a host that did not boot to another one, unless all others have failed recently too."""
+    """Give the request of a host that failed to join to another one, unless all others have failed recently too."""
     for other in _pick(snapshot, state, request.group, 1):
         if other.name not in state.troubles:
             new = MachineRequest(host=other.name, group=request.group, since=request.since)

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.app.session import read_cluster
+from scaler.app.workers import failed_joins
 from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import GroupSnapshot
 from scaler.gateways import kube, pins
@@ -14,6 +15,7 @@ from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from datetime import datetime
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
@@ -69,7 +71,7 @@ class Poller:
         if not self._has_answered:
             # The operator may have corrected a kubeconfig that never worked.
             pins.release(self._cluster.settings.admin_kubeconfig)
-        snapshot = GroupSnapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
+        snapshot = self._read_snapshot(at)
         self._has_answered = True
         for node in snapshot.nodes:
             if all(taint.key != TO_BE_DELETED for taint in node.spec.taints):
@@ -79,7 +81,12 @@ class Poller:
             return snapshot
         for name, provider_id in missing.items():
             self._kube.patch(resources.NODES, name, {"spec": {"providerID": provider_id}})
-        return GroupSnapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
+        return self._read_snapshot(at)
+
+    def _read_snapshot(self, at: datetime) -> GroupSnapshot:
+        nodes = tuple(kube.nodes(self._kube))
+        failed = failed_joins.read(self._kube, self._cluster)
+        return GroupSnapshot(cluster=self._cluster, nodes=nodes, failed_joins=failed, at=at)
 
 
 def _stamp(directory: Path) -> Stamp:

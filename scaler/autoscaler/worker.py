@@ -9,6 +9,7 @@ from scaler.autoscaler.model import RunResult
 from scaler.autoscaler.node_groups import INTERRUPTED
 from scaler.engine import lock
 from scaler.errors import ScalerError
+from scaler.plan.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -218,11 +219,12 @@ class RequestWorker:
 def result_of(result: CommandResult) -> RunResult:
     """Return how a run ended for the hosts of its batch."""
     failed = {str(host): str(why) for host, why in (result.data.get("failed") or {}).items()}
-    unusable = (result.data.get("measures") or {}).get("unusable", ())
+    measures = result.data.get("measures") or {}
     return RunResult(
         exit_code=result.exit_code,
         failed=failed,
-        unusable=unusable,
+        unusable=measures.get("unusable", ()),
+        failed_joins=measures.get(FAILED_JOINS, ()),
         kind=result.error.kind,
         message=result.error.message,
     )

@@ -30,7 +30,7 @@ from scaler.cli.options import (
     drain_of,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_hosts, change_in_rounds, change_pools
+from scaler.cli.run_change import change_in_rounds, change_pools, change_with_spares
 from scaler.errors import InputError
 
 _EXAMPLES = """Examples:
@@ -122,9 +122,8 @@ def replace_node(
                 prepare = partial(replace.next_outdated, pool=pool or None, request=request, progress=report.say)
                 change_in_rounds(report, cluster, "replace-node --outdated", prepare, request._asdict())
                 return
-            change_hosts(
-                report, cluster, f"replace-node {old}", lambda s: replace.prepare(s, request, progress=report.say)
-            )
+            attempt = partial(replace.next_attempt, request=request, progress=report.say)
+            change_with_spares(report, cluster, f"replace-node {old}", attempt, request._asdict())
             return
         if new or dead or outdated:
             raise InputError(

@@ -15,11 +15,13 @@ from scaler.errors import AbortedError, InputError, PartialError
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from scaler.app.change import Change, Proposal
+    from scaler.app.change import Change, Proposal, Round
     from scaler.app.session import Session
     from scaler.cloud.session import CloudSession
+    from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
     from scaler.model.clouds import CloudCluster
+    from scaler.model.inventory import Cluster
     from scaler.plan.plan import Plan
     from scaler.plan.pool_plan import PoolPlan
 
@@ -67,7 +69,9 @@ def change_in_rounds(
     report: Report, cluster: str, doing: str, prepare: Callable[[Session, Sequence[Plan]], Plan], options: object
 ) -> None:
     """Carry out the plans of ``prepare``, which plans with ``options``, and report all runs as one result."""
+    from scaler.app.workers import next_spare
     from scaler.cli.output import outcome
+    from scaler.plan.standby import FAILED_JOINS
 
     rounds, error = change_of(report).in_rounds(cluster, doing, prepare, options)
     error = error or outcome.error(rounds[-1][1], {})
@@ -75,6 +79,8 @@ def change_in_rounds(
     data: dict[str, Any] = {**results[-1], "changed": any(each["changed"] for each in results)}
     data |= {key: [x for each in results for x in each.get(key, ())] for key in ("added", "removed", "rebooted")}
     data |= {key: {k: v for each in results for k, v in each[key].items()} for key in ("failed", "later")}
+    if failed_joins := [name for _, run in rounds for name in next_spare.failed_joins(run)]:
+        data["measures"] = {**data["measures"], FAILED_JOINS: failed_joins}
     first, last = rounds[0][0], rounds[-1][0]
     if first.candidates:
         data["plan"] |= first.model_dump(mode="json", include={"candidates"})
@@ -91,6 +97,20 @@ def change_in_rounds(
             typer.echo("no worker needs it: nothing to do")
 
     report.result(data, show, error)
+
+
+def change_with_spares(
+    report: Report, cluster: str, doing: str, prepare: Callable[[Session, Sequence[Round]], Plan], options: object
+) -> None:
+    """Carry out the plan of ``prepare``, and its next plan if a host fails to join; report all runs as one result."""
+    inventories: list[Cluster] = []
+
+    def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
+        inventories.append(session.cluster)
+        return prepare(session, rounds)
+
+    plans, run = change_of(report).with_spares(cluster, doing, next_plan, options)
+    _report_run(report, inventories[-1], plans[-1].model_copy(update={"candidates": plans[0].candidates}), run, {})
 
 
 def require_managed(cluster: str) -> CloudCluster:
@@ -122,16 +142,19 @@ def confirm(report: Report, *, yes: bool) -> None:
 
 def carry_out(report: Report, session: Session, wanted: Plan, refused: Mapping[str, str] | None = None) -> None:
     """Perform the ``wanted`` plan, and report the outcome; ``refused`` are hosts that are not in it, and why."""
+    run = change_of(report).perform(session, wanted)
+    _report_run(report, session.cluster, wanted, run, dict(refused or {}))
+
+
+def _report_run(report: Report, cluster: Cluster, wanted: Plan, run: Outcome | None, others: dict[str, str]) -> None:
     from scaler.cli.output import outcome, renewal_notice
 
-    run = change_of(report).perform(session, wanted)
-    others = dict(refused or {})
     error = None if report.plan_only else outcome.error(run, others)
-    end = renewal_notice.first_end(session.cluster, run)
+    end = renewal_notice.first_end(cluster, run)
 
     def show() -> None:
         outcome.show(run, verbose=report.verbose)
         if end:
-            renewal_notice.show(session.cluster, end)
+            renewal_notice.show(cluster, end)
 
     report.result(outcome.data(wanted, run, others) | ({"renew_before": end.isoformat()} if end else {}), show, error)

@@ -69,6 +69,7 @@ class JobRecord(AliasedValue):
     ``ran`` has the commands in order. ``resumed`` and ``rolled_back`` are the runs of scaler that the job last resumed
     and rolled back. ``notified`` has each notified target, with the error if the notification failed. ``later`` is what
     the commands left for the operator to do. ``reports`` are the paths of the HTML reports of its runs.
+    ``failed_joins`` are the hosts that failed to join and were rolled back, even if others took their place.
     """
 
     record: Literal["scaler/job/v1"] = "scaler/job/v1"
@@ -91,6 +92,7 @@ class JobRecord(AliasedValue):
     later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     reports: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     rebooted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    failed_joins: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     scheduled: bool = False
     pid: int = 0
     ran: tuple[CommandRecord, ...] = ()

@@ -42,13 +42,16 @@ class Post(NamedTuple):
 
 def is_wanted(record: JobRecord, when: tuple[When, ...]) -> bool:
     """Return whether a target with this ``when`` is notified about the record."""
-    return "always" in when or ("failure" in when and record.needs_attention) or ("change" in when and record.changed)
+    failure = record.needs_attention or bool(record.failed_joins)
+    return "always" in when or ("failure" in when and failure) or ("change" in when and record.changed)
 
 
 def subject(record: JobRecord) -> str:
     """Return the result of a job in one line."""
     hosts = {"added": record.added, "removed": record.removed, "rebooted": record.rebooted}
     changed = " ".join(f"{verb} {', '.join(names)}" for verb, names in hosts.items() if names)
+    if record.failed_joins:
+        changed += f"{'; ' if changed else ''}{', '.join(record.failed_joins)} failed to join"
     code = f" (exit code {record.exit_code})" if record.exit_code else ""
     return f"scaler: job {record.job} on {record.cluster}: {record.result}{code}" + (f": {changed}" if changed else "")
 

@@ -30,11 +30,12 @@ from scaler.jobs import argv as job_argv
 from scaler.jobs import certificates, limits, relative, schedule, shared_runs, unfinished
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
-from scaler.jobs.actions import Certs, Reboot, Repair, SaveSnapshot, ShowStatus
+from scaler.jobs.actions import Certs, Reboot, Repair, SaveSnapshot, Scale, ShowStatus
 from scaler.jobs.history import CommandRecord, JobRecord, Totals
 from scaler.model.certificates import CertificateList
 from scaler.model.durations import as_text
 from scaler.model.summaries import host_list, shown
+from scaler.plan.standby import FAILED_JOINS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -234,6 +235,10 @@ def _resume(run: JobRun) -> None:
         result = _call(run, job_argv.resume(name, str(run.directory), action))
         _record_changes(run, result)
         run.note(resumed=name)
+        failed = set(result.data.get("failed") or ())
+        if isinstance(action, Scale) and not run.relative_size and failed and failed <= set(run.record.failed_joins):
+            # These hosts were rolled back, and the action takes others.
+            continue
         if result.exit_code:
             error = _error(result, f"run {name} could not be finished")
             if not result.data.get("run"):
@@ -440,6 +445,9 @@ def _record_changes(run: JobRun, result: CommandResult) -> None:
     data = result.data
     keys = ("added", "removed", "rebooted")
     hosts = {key: tuple(dict.fromkeys((*getattr(run.record, key), *(data.get(key) or ())))) for key in keys}
+    failed_joins = (data.get("measures") or {}).get(FAILED_JOINS, ())
+    failed = dict.fromkeys((*run.record.failed_joins, *failed_joins))
+    hosts["failed_joins"] = tuple(name for name in failed if name not in hosts["added"])
     run.note(**hosts, changed=run.record.changed or bool(data.get("changed")))
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from pydantic import Field
+from pydantic import AwareDatetime, Field
 
 from scaler.errors import GuardError, InputError
 from scaler.model.base import Value
@@ -19,6 +19,29 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
 
 _MAX_LISTED = 20
+# The key in a run's measures of the hosts that failed to join and were rolled back: others can take their place.
+FAILED_JOINS = "failed_joins"
+# If this many hosts fail in a row, the cluster is the likely cause, and no further host is tried.
+MAX_FAILED_JOINS = 3
+
+
+class FailedJoin(Value):
+    """The last join of a host, which failed. The journal of ``run`` has the reason."""
+
+    version: Literal[1] = 1
+    address: str
+    run: str = Field(pattern=r"^[\w-]+$")
+    at: AwareDatetime
+
+    @property
+    def message(self) -> str:
+        """Return the failure as text for a plan."""
+        return f"its last join failed, in run {self.run}"
+
+
+def failure_rank(failure: FailedJoin | None) -> float:
+    """Return a sort key: hosts without a failed join come first, and the host that failed last comes last."""
+    return failure.at.timestamp() if failure else 0.0
 
 
 class Sizing(Value):
@@ -64,6 +87,7 @@ class StandbyCandidate(NamedTuple):
     begun: bool = False
     off: bool = False
     silent: bool = False
+    failed_join: FailedJoin | None = None
 
 
 class Picked(NamedTuple):
@@ -121,9 +145,10 @@ def pick(
 ) -> Picked:
     """Choose ``count`` of ``candidates``, or as many as pass preflight; ``workers`` are the cluster's current workers.
 
-    Hosts that an earlier run began to add come first, and unreachable hosts last. Each host comes from the failure
-    domain that has the fewest workers at that point. Within a domain, running hosts come first, then hosts with the
-    fewest warnings, then the order is by name. A pool gets no more workers than its max.
+    Hosts whose last join failed come last. Of the others, those that an earlier run began to add come first, and
+    unreachable hosts last. Each host comes from the failure domain that has the fewest workers at that point. Within a
+    domain, running hosts come first, then hosts with the fewest warnings, then the order is by name. A pool gets no
+    more workers than its max.
     """
     workers, candidates = tuple(workers), tuple(candidates)
     domains, sizes = Counter(h.failure_domain for h in workers), Counter(h.pool for h in workers)
@@ -131,8 +156,9 @@ def pick(
     left = sorted((each for each in candidates if not each.refusal), key=lambda each: natural_key(each.host.name))
     chosen: list[Host] = []
 
-    def rank(each: StandbyCandidate) -> tuple[int, ...]:
-        return not each.begun, each.silent, domains[each.host.failure_domain], each.off, each.warning_count
+    def rank(each: StandbyCandidate) -> tuple[float, ...]:
+        in_domain = domains[each.host.failure_domain]
+        return failure_rank(each.failed_join), not each.begun, each.silent, in_domain, each.off, each.warning_count
 
     while len(chosen) < count and left:
         best = min(left, key=rank)
@@ -144,6 +170,7 @@ def pick(
         chosen.append(best.host)
         domains[best.host.failure_domain] += 1
         sizes[best.host.pool] += 1
+    passed_over |= {each.host.name: each.failed_join.message for each in left if each.failed_join}
     return Picked(tuple(chosen), passed_over)
 
 

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.workers import replace
-from scaler.app.workers.candidates import with_replacements
+from scaler.app.workers.candidates import excluded_after, with_replacements
 from scaler.app.workers.scale import find_pool
 from scaler.drivers import power
 from scaler.engine import history
@@ -102,7 +102,9 @@ def next_plan(
     find_pool(session.cluster, how.pool)
     cluster, state, busy = session.cluster, kube.inspect(session.kube), _unfinished_runs(session)
     triage = _triage(session, state, how, done, busy)
-    excluded = {*busy, *(host.name for host in cluster.waiting() if done and not done[0].allows(host.name, "join"))}
+    excluded = {*busy, *excluded_after(session, done)}
+    # A replacement whose new host was rolled back has changed no node.
+    lasting = [plan for plan in done if all(map(state.node, plan.joins))]
     for number, worker in enumerate(triage.due):
         name, rest = worker.host.name, {each.host.name: each.effects for each in triage.due[number:]}
         if done and not all(done[0].allows(name, effect) for effect in worker.effects):
@@ -112,7 +114,7 @@ def next_plan(
         try:
             plan = _plan(session, worker, how, excluded, progress)
             plan = plan.model_copy(update={"candidates": candidates, "warnings": (*plan.warnings, *triage.lines)})
-            must_allow(session, plan, done)
+            must_allow(session, plan, lasting)
         except (PreflightError, InputError, GuardError) as e:
             triage.refused[name] = e
         else:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.workers import add, remove
-from scaler.app.workers.candidates import with_replacements
+from scaler.app.workers import add, failed_joins, remove
+from scaler.app.workers.candidates import excluded_after, next_spares, with_replacements
 from scaler.app.workers.scale import find_pool
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError, PreflightError
@@ -18,14 +18,16 @@ from scaler.plan import inheritance
 from scaler.plan.drain.obstacles import Cause, Obstacle, refuse
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import replace_node
-from scaler.plan.standby import natural_key
+from scaler.plan.standby import failure_rank, natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
+    from scaler.app.change import Round
     from scaler.app.session import Session
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState, Node
+    from scaler.plan.candidates import Candidates
 
 
 class WorkerReplacement(NamedTuple):
@@ -78,9 +80,20 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
     plan = replace_node.plan(_addition(session, hosts, removal.hosts[0], progress), removal)
     if not plan.joins:
         return plan
+    # The hosts before the chosen one have failed preflight.
+    chosen = [host.name for host in hosts].index(plan.joins[0])
+    plan = plan.model_copy(update={"candidates": next_spares(session, state, hosts[chosen + 1 :])})
     plan = _with_marks(session, state, plan, request)
     node = state.node(name)
     return _with_forecast(session, state, plan, node, request) if node else plan
+
+
+def next_attempt(
+    session: Session, rounds: Sequence[Round], *, request: WorkerReplacement, progress: Callable[[str], None]
+) -> Plan:
+    """Return the plan for ``request`` with a host that has not failed to join in ``rounds``."""
+    excluded = excluded_after(session, [plan for plan, _ in rounds])
+    return prepare(session, request._replace(excluded=excluded), progress=progress)
 
 
 def _with_marks(session: Session, state: ClusterState, plan: Plan, request: WorkerReplacement) -> Plan:
@@ -162,7 +175,7 @@ def next_outdated(
         raise PreflightError(
             "outdated, and not in the confirmed plan: " + host_list(names), hint="run the same command again"
         )
-    excluded = cluster.hosts().keys() - done[0].named_hosts if done else ()
+    excluded = excluded_after(session, done)
     added = [name for each in done for name in each.joins]
     plan = prepare(session, request._replace(old=names[0], excluded=excluded), progress=progress)
     if stale := old & {*added, plan.from_model.compared if plan.from_model else ""}:
@@ -171,8 +184,12 @@ def next_outdated(
             hint="upgrade one worker by hand, then copy its model: scaler adopt --refresh --reference NODE",
         )
     rest = [f"then one at a time, likewise: {host_list(names[1:])}"] if names[1:] else []
-    # A replaced worker returns to standby, and may replace a later one.
-    later = with_replacements(session, state, dict.fromkeys(names, ("replace", "join"))) if rest and not done else {}
+    later: Candidates = {}
+    if rest and not done:
+        # A replaced worker returns to standby, and may replace a later one.
+        later = with_replacements(session, state, dict.fromkeys(names, ("replace", "join")))
+    elif plan.candidates and not done:
+        later = {**plan.candidates, names[0]: ("replace",)}
     return plan.model_copy(update={"warnings": (*plan.warnings, *rest), "candidates": later})
 
 
@@ -187,15 +204,16 @@ def spares(session: Session, old: Host, excluded: Collection[str] = ()) -> list[
         )
     if all(host.name in excluded for host in found):
         raise PreflightError(
-            "each suitable host on standby has an unfinished run, or is not in the confirmed plan: "
+            "each suitable host on standby has just failed, has an unfinished run, or is not in the confirmed plan: "
             + host_list(host.name for host in found),
             hint="see scaler runs list --unfinished, then run the same command again",
         )
     found = [host for host in found if host.name not in excluded]
-    # One that was replaced, or that failed as a replacement, is the last choice.
+    # One whose last join failed is the last choice; before it comes one that was replaced.
+    failed = failed_joins.read(session.kube, session.cluster)
     runs = (run for run in session.all_runs() if run.change == replace_node.CHANGE)
     used = {name: number for number, run in enumerate(runs) for name in run.hosts}
-    return sorted(found, key=lambda host: (used.get(host.name, -1), natural_key(host.name)))
+    return sorted(found, key=lambda h: (failure_rank(failed.get(h.name)), used.get(h.name, -1), natural_key(h.name)))
 
 
 def _addition(session: Session, hosts: Sequence[Host], old: Host, progress: Callable[[str], None]) -> Plan:

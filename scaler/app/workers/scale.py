@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import preflight
 from scaler.app.leaving_hosts import SilentHostError
 from scaler.app.workers import add as add_node
+from scaler.app.workers import failed_joins, next_spare
 from scaler.app.workers import remove as remove_node
+from scaler.app.workers.candidates import excluded_after, next_spares
 from scaler.engine.pod_evictions import read_workload
-from scaler.errors import GuardError, InputError, LockedError, PreflightError
+from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.model.summaries import host_list
 from scaler.plan import standby
@@ -20,12 +21,11 @@ from scaler.plan.node_choice.choose import apply_choice
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import add_node as recipe
 from scaler.plan.standby import Sizing, StandbyCandidate
-from scaler.steps.power.standby import UNUSABLE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-    from scaler.app.change import Change
+    from scaler.app.change import Change, Round
     from scaler.app.session import Session
     from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
@@ -50,27 +50,21 @@ class WorkerScaleOptions(NamedTuple):
 def scale_workers(
     change: Change, cluster: str, pool: str | None, size: str, how: WorkerScaleOptions
 ) -> tuple[Plan, Outcome | None]:
-    """Scale to ``size``, and replace hosts that do not boot in further rounds; return all rounds as one run."""
+    """Scale to ``size``, and replace hosts that fail to join in further rounds; return all rounds as one run."""
+    failed: dict[str, str] = {}
 
-    def perform(session: Session) -> tuple[Plan, Outcome | None]:
-        others = session.cluster.hosts().keys() - change.first_plan.named_hosts if change.first_plan else ()
-        failed = {**dict.fromkeys(others, "not in the confirmed plan"), **how.failed}
-        plan = prepare(session, pool, size, how._replace(failed=failed), progress=change.command.say)
-        return plan, change.perform(session, plan)
+    def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
+        last = rounds[-1][1] if rounds else None
+        if last is None:
+            return prepare(session, pool, size, how, progress=change.command.say)
+        failed.update(last.failed)
+        reasons = dict.fromkeys(excluded_after(session, [plan for plan, _ in rounds]), "not in the confirmed plan")
+        again = how._replace(partial=True, failed=reasons | dict.fromkeys(failed, "it has just failed to join"))
+        return prepare(session, pool, f"+{len(next_spare.failed_joins(last))}", again, progress=change.command.say)
 
-    plan, outcome = change.on_hosts(cluster, f"scale {pool or 'workers'} {size}", perform)
-    while outcome and (unusable := outcome.measures.get(UNUSABLE)):
-        change.command.say(f"replacing {', '.join(unusable)} from standby")
-        size, how = f"+{len(unusable)}", how._replace(partial=True, failed={**how.failed, **outcome.failed})
-        try:
-            more, later = change.on_hosts(cluster, f"scale {pool or 'workers'} {size}", perform)
-        except (PreflightError, GuardError, LockedError) as e:
-            change.command.warn(f"{', '.join(unusable)} cannot be replaced: {e.message}")
-            break
-        if later is None:
-            break
-        plan, outcome = combine(plan, outcome, more, later)
-    return plan, outcome
+    plans, outcome = change.with_spares(cluster, f"scale {pool or 'workers'} {size}", next_plan, None)
+    replaced = {name: why for name, why in failed.items() if outcome and name not in outcome.failed}
+    return _combine(plans, replaced), outcome
 
 
 def prepare(
@@ -141,6 +135,7 @@ def _examine_standby(
     examined = add_node.examine(session, [host for host in hosts if host.name not in refusals], state, progress)
     refusals |= preflight.refusals(examined.findings)
     doubts = Counter(finding.host for finding in examined.findings if finding.warning)
+    last_joins = failed_joins.read(session.kube, cluster)
     return [
         StandbyCandidate(
             host,
@@ -149,6 +144,8 @@ def _examine_standby(
             begun=host in unfinished or state.node(host.name) is not None,
             off=host.name in examined.off,
             silent=host.name in examined.silent,
+            # A join that has left a Node is finished or rolled back first.
+            failed_join=None if state.node(host.name) else last_joins.get(host.name),
         )
         for host in hosts
     ], examined
@@ -180,31 +177,21 @@ def _plan_growth(
     if sizing.short:
         lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
     plan = add_node.plan_join(session, state, chosen, examined)
-    # Another host takes the place of one that does not boot.
-    boots = bool(plan.batches("powers-on"))
-    spares = {c.host.name: ("join",) for c in candidates if boots and not c.refusal and c.host.name not in names}
+    failures = {each.host.name: each.failed_join.message for each in candidates if each.failed_join}
+    lines += [f"{name} is taken although {failures[name]}" for name in names if name in failures]
+    spares = next_spares(session, state, [c.host for c in candidates if not c.refusal and c.host.name not in names])
     return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines), "candidates": spares})
 
 
-def combine(plan: Plan, outcome: Outcome, more: Plan, later: Outcome) -> tuple[Plan, Outcome]:
-    """Return two runs as one: the hosts of ``more`` have replaced as many of the unusable ones of ``plan``."""
-    replaced = dict(zip(outcome.measures[UNUSABLE], (host.name for host in more.hosts), strict=False))
-    notes = [f"{old} is replaced by {new}: {outcome.failed[old]}" for old, new in replaced.items()]
-    sizing = plan.sizing and plan.sizing.model_copy(
-        update={"passed_over": plan.sizing.passed_over | {old: outcome.failed[old] for old in replaced}}
-    )
-    whole = plan.model_copy(
-        update={"hosts": (*plan.hosts, *more.hosts), "steps": (*plan.steps, *more.steps), "sizing": sizing}
-    )
-    return whole, replace(
-        later,
-        succeeded=(*outcome.succeeded, *later.succeeded),
-        failed={name: why for name, why in outcome.failed.items() if name not in replaced} | later.failed,
-        left=outcome.left | later.left,
-        later=outcome.later | later.later,
-        warnings=(*outcome.warnings, *notes, *later.warnings),
-        seconds={s: outcome.seconds.get(s, 0) + later.seconds.get(s, 0) for s in outcome.seconds | later.seconds},
-    )
+def _combine(plans: Sequence[Plan], replaced: dict[str, str]) -> Plan:
+    """Return the plans of all rounds as one, in which the ``replaced`` hosts are passed over."""
+    hosts = tuple(host for plan in plans for host in plan.hosts)
+    steps = tuple(step for plan in plans for step in plan.steps)
+    if sizing := plans[0].sizing:
+        taken = {host.name for host in hosts}
+        passed_over = {name: why for name, why in sizing.passed_over.items() if name not in taken}
+        sizing = sizing.model_copy(update={"passed_over": passed_over | replaced})
+    return plans[0].model_copy(update={"hosts": hosts, "steps": steps, "sizing": sizing})
 
 
 def _refuse(sizing: Sizing, names: list[str], count: int, *, partial: bool) -> None:

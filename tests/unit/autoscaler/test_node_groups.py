@@ -150,6 +150,25 @@ def test_a_host_that_does_not_boot_is_replaced_until_all_have_failed() -> None:
         assert node_groups.target(fleet.inspect(), state, "web") == 2
 
 
+def failed_to_join(fleet: Fleet, state: State, *names: str) -> State:
+    data = {"failed": dict.fromkeys(names, "no network"), "measures": {"failed_joins": names}}
+    ended = result_of(CommandResult(9, Envelope(exit_code=9, data=data)))
+    return node_groups.end_batch(fleet.inspect(), state, ended, fleet.now)
+
+
+def test_a_host_that_fails_to_join_is_replaced_until_three_have_failed() -> None:
+    fleet = Fleet(web=6)
+    state = increased(fleet, "web", 1)
+    for name, after in (("web-2", ("web-3", "")), ("web-3", ("web-4", "")), ("web-4", ("web-4", "no network"))):
+        state = failed_to_join(fleet, begun(fleet, state), name)
+        assert [(request.host, request.error) for request in state.wishes] == [after]
+
+
+def test_three_hosts_that_fail_together_are_not_replaced() -> None:
+    fleet, names = Fleet(web=6), ["web-2", "web-3", "web-4"]
+    assert hosts(failed_to_join(fleet, begun(fleet, increased(fleet, "web", 3)), *names)) == names
+
+
 def test_a_host_that_failed_recently_is_chosen_last() -> None:
     fleet = Fleet()
     fleet.broken["web-2"] = "its disk is full"

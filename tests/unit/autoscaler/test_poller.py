@@ -1,10 +1,12 @@
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.autoscaler import poller
+from scaler.autoscaler import node_groups, poller
+from scaler.autoscaler.model import State
 from scaler.autoscaler.poller import Poller
 from scaler.gateways.kube import Kube, ObjectChangedError, resources
 from tests.fakes.clock import FakeClock
@@ -54,6 +56,19 @@ def polling(inventory: Path, api: FakeKube, reads: list[str], monkeypatch: pytes
     monkeypatch.setattr(poller, "read_cluster", read)
     monkeypatch.setattr(Kube, "connect", lambda _: api)
     return Poller("prod", cluster, FakeClock())
+
+
+def test_a_host_whose_join_failed_on_another_machine_is_not_chosen(polling: Poller, api: FakeKube) -> None:
+    def chosen() -> str:
+        snapshot = polling.inspect()
+        return node_groups.increase(snapshot, State(), "batch", 1, snapshot.at).wishes[0].host
+
+    first = polling.inspect().cluster.hosts()[chosen()]
+    record = {"version": 1, "address": first.address, "run": "20260101-020000-aaaa", "at": "2026-01-01T02:00:00Z"}
+    metadata = {"name": "scaler-standby-failed-joins", "namespace": "kube-system"}
+    data = {first.name: json.dumps(record)}
+    api.create([{"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}])
+    assert chosen() != first.name
 
 
 def test_the_inventory_is_read_when_it_has_changed_and_nodes_each_time(

@@ -98,9 +98,9 @@ def test_without_a_like_host_the_new_one_must_be_named(fleet: FakeReboots) -> No
     assert (change("replace-node", "w3", "w4")[0], workers(fleet)) == (0, {"w1", "w2", "w4"})
 
 
-def test_a_new_host_that_fails_leaves_the_old_node_alone_and_is_the_last_choice(fleet: FakeReboots) -> None:
+def test_a_named_host_that_fails_leaves_the_old_node_alone_and_is_the_last_choice(fleet: FakeReboots) -> None:
     fleet.kube.pod_starts = lambda node: node != "w6"
-    code, data = change("replace-node", "w1")
+    code, data = change("replace-node", "w1", "w6")
     assert (code, list(data["failed"]), fleet.cordoned(), workers(fleet)) == (9, ["w6"], set(), {"w1", "w2", "w3"})
     assert change("replace-node", "w1")[1]["added"] == ["w7"]
 
