@@ -14,6 +14,7 @@ from scaler.app.certs import last_seen
 from scaler.app.control_plane import balancer_checks, balancer_files
 from scaler.app.endpoint import unfinished
 from scaler.app.inventories import argument, place_of, read_managed
+from scaler.app.workers.failed_joins import JoinRecorder
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
 from scaler.drivers import cni, lb
@@ -233,11 +234,14 @@ class Session(Runner):
                 balancer_files.must_be_kept(self.context(plan), self.ssh, edited)
 
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
-        """Run ``plan``; what was last read of the certificates that it renews is outdated then."""
-        outcome = super().run(plan, observers)
-        if isinstance(plan, Plan) and plan.renewal:
+        """Run ``plan``, record its failed joins, and forget what was last read of the certificates that it renews."""
+        if not isinstance(plan, Plan):
+            return super().run(plan, observers)
+        joins = JoinRecorder(plan)
+        outcome = super().run(plan, [*observers, joins])
+        if plan.renewal:
             last_seen.forget(self.cluster, set(outcome.succeeded) - outcome.later.keys())
-        return outcome
+        return joins.record(self.kube, outcome)
 
     def roll_back(
         self,
