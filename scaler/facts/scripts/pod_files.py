@@ -4,6 +4,7 @@ import hashlib
 import itertools
 import os
 import re
+import ssl
 from typing import List
 
 from scaler.facts.scripts.certificates import certificates_in, cni_files
@@ -37,11 +38,29 @@ def describe(path: str, own_values: List[str]) -> Json:
     }
 
 
+def is_pair(certificate: str, key: str) -> bool:
+    try:
+        # Without a password, OpenSSL would prompt for that of an encrypted key.
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(certificate, key, password="")
+    except OSError:
+        return False
+    return True
+
+
+def find_pairs(files: Json) -> Json:
+    """Return the path of the certificate for each PEM key that has one among ``files``."""
+    pems = sorted(path for path in files if files[path]["is_pem"])
+    keys = [path for path in pems if files[path]["has_key"]]
+    certificates = [path for path in pems if files[path]["certificates"]]
+    return {key: certificate for certificate, key in itertools.product(certificates, keys) if is_pair(certificate, key)}
+
+
 def read(networks: List[str], mounts: List[str], own_values: List[str]) -> Json:
     """Describe the files without their content; ``own_values`` are the node's name and addresses."""
     named, mounted = cni_files(networks), {top: files_in(top) for top in mounts}
     paths = set(named).union(*mounted.values())
-    return {"named": named, "mounted": mounted, "files": {path: describe(path, own_values) for path in paths}}
+    files = {path: describe(path, own_values) for path in paths}
+    return {"named": named, "mounted": mounted, "files": files, "pairs": find_pairs(files)}
 
 
 def mode_of(path: str) -> str:

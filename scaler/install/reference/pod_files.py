@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -47,6 +48,8 @@ _SETTINGS = ("/etc", "/opt", "/usr/local")
 # Files that network DaemonSets generate in the CNI configuration directory.
 _GENERATED = re.compile(r"kubeconfig|/calico-tls/|\.(conf|conflist|json)$")
 _UNREADABLE = "the files that pods need could not be read"
+# How many nodes are tried until one answers.
+_MAX_OTHER_NODES = 3
 
 
 class _Mount(NamedTuple):
@@ -84,6 +87,7 @@ class _Scan(Value):
     named: tuple[str, ...] = ()
     mounted: dict[str, tuple[str, ...]] = Field(default={})
     files: dict[str, _File] = Field(default={})
+    pairs: dict[str, str] = Field(default={})
 
 
 class _Contents(Value):
@@ -95,12 +99,16 @@ class _Missing(Value):
 
 
 class PodNeeds(NamedTuple):
-    """The host files and directories that one node's pods need, besides the files of the model."""
+    """The host files and directories that one node's pods need, besides the files of the model.
+
+    ``pairs`` has the path of each key's certificate.
+    """
 
     values: NodeValues
     needed: dict[str, PodFile]
     files: dict[str, _File]
     directories: tuple[str, ...]
+    pairs: dict[str, str]
 
     def generalize(self, text: str) -> str:
         """Return ``text`` with placeholders for the node's name and addresses."""
@@ -111,6 +119,27 @@ class PodNeeds(NamedTuple):
         file = self.files[path]
         names = [name for each in file.certificates for name in (identity(each)[0], *alternative_names(each))]
         return file.has_own_values or any(self.generalize(each) != each for each in (path, *names))
+
+    def shared_identity(self, path: str) -> tuple[str, ...]:
+        """Return the issuer, subject and names of a key pair that a CA issued to no particular node; else nothing."""
+        certificate = self.pairs.get(path, path)
+        if certificate not in self.pairs.values() or self.names_node(certificate) or self.names_node(path):
+            return ()
+        pem = self.files[certificate].certificates[0]
+        leaf = next(iter(bundles.certificates(pem)), None)
+        if leaf is None or leaf.issuer == leaf.subject:
+            return ()
+        return leaf.issuer.rfc4514_string(), leaf.subject.rfc4514_string(), *sorted(alternative_names(pem))
+
+    def shares(self, path: str, other: PodNeeds) -> bool:
+        """Return whether this node's file could replace that of ``other``.
+
+        The keys of one identity may differ: kubeasz issues a new one for Calico each time that it adds a node.
+        """
+        if self.files[path].content == other.files[path].content:
+            return True
+        shared = self.shared_identity(path)
+        return bool(shared) and shared == other.shared_identity(path)
 
     def select_copies(self, same: Mapping[str, bool]) -> dict[str, PodFile]:
         """Return the needed files, with node-specific and ``installed`` files marked as not copied.
@@ -151,6 +180,7 @@ def inspect(ssh: Ssh, kube: Kube, host: Host, node: Node, model: WorkerModel, kn
         {path: need for path, need in needed.items() if _is_provided(path) and not _is_in(path, known)},
         scan.files,
         tuple(sorted({each.path for each in mounts if each.type == "Directory" and not _is_in(each.path, known)})),
+        scan.pairs,
     )
 
 
@@ -208,10 +238,11 @@ def _cni_files(scan: _Scan, mounts: Sequence[_Mount], networks: Sequence[str]) -
 
 def compare(reference: PodNeeds, others: Sequence[PodNeeds]) -> dict[str, PodFile]:
     """Return the pod files for the model of ``reference``; a file that differs on all ``others`` is not copied."""
-    contents = {path: {each.files[path].content for each in others if path in each.files} for path in reference.needed}
-    return reference.select_copies(
-        {path: reference.files[path].content in each for path, each in contents.items() if each}
-    )
+    same = {}
+    for path in reference.needed:
+        if having := [each for each in others if path in each.files]:
+            same[path] = any(reference.shares(path, each) for each in having)
+    return reference.select_copies(same)
 
 
 def describe(files: Mapping[str, PodFile]) -> str:
@@ -243,9 +274,8 @@ def complete(
             warnings.append(f"no files for pods are copied from {node.name}: {e.message}")
             continue
         # A master may have its own certificate at a path where all workers share one certificate.
-        files = needs.select_copies(
-            {p: file.copied for p, file in listed.items() if source.compared or not file.copied}
-        )
+        same = {p: file.copied for p, file in listed.items() if source.compared or not file.copied}
+        files = needs.select_copies(same | _compare_again(session, state, model, needs, listed))
         if not source.compared:
             # No worker is Ready, so the files come from a master. Leave out files that only the pods of masters need.
             files = listed | {path: file for path, file in files.items() if file.required or path in listed}
@@ -255,6 +285,28 @@ def complete(
     files = {path: file.model_copy(update={"copied": path in model.files}) for path, file in files.items()}
     warnings += _check_hosts(session.ssh, hosts, {p: file for p, file in files.items() if not file.copied}, warnings)
     return source.model_copy(update={"model": model.model_copy(update={"pod_files": files})}), warnings
+
+
+def _compare_again(
+    session: PlanningSession, state: ClusterState, model: WorkerModel, needs: PodNeeds, listed: Mapping[str, PodFile]
+) -> dict[str, bool]:
+    """Return, by path, whether nodes share the network's key pairs that name no node but are ``listed`` as not copied.
+
+    Models of earlier releases list each pair so whose key differs between the nodes.
+    """
+    paths = [path for path, file in listed.items() if file.required and not file.copied and needs.shared_identity(path)]
+    if not paths:
+        return {}
+    ready = {node.name: node for node in state.nodes if node.ready and node.name != needs.values.node_name}
+    hosts = [host for host in (*session.cluster.working(), *session.cluster.masters) if host.name in ready]
+    if not hosts:
+        return dict.fromkeys(paths, True)
+    for host in hosts[:_MAX_OTHER_NODES]:
+        with suppress(ScalerError):
+            other = inspect(session.ssh, session.kube, host, ready[host.name], model)
+            if all(path in other.files for path in paths):
+                return {path: needs.shares(path, other) for path in paths}
+    return {}
 
 
 def _with_copies(ssh: Ssh, host: Host, model: WorkerModel, paths: Sequence[str]) -> WorkerModel:

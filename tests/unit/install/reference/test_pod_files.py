@@ -17,7 +17,7 @@ from scaler.gateways.ssh import SshResult
 from scaler.install.reference import bundle, pod_files, stored
 from scaler.install.reference.build import build
 from scaler.install.reference.workers import ModelWorkers
-from scaler.model.worker_model import ControlPlane, NodeValues
+from scaler.model.worker_model import ControlPlane, NodeValues, PodFile
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, CertificateSubject, issue, new_ca
 from scaler.plan.plan import FromModel
@@ -151,7 +151,7 @@ def test_a_certificate_with_the_nodes_name_is_not_copied_and_a_new_host_needs_it
 
 
 def test_adopt_names_a_certificate_that_differs_on_each_node(site: Site) -> None:
-    site.write(pair("calico"), "n1")
+    site.write(pair("calico-7f3a"), "n1")
     assert site.adopt() == (naming("n1", KEY, CERTIFICATE),)
     with pytest.raises(PreflightError, match=KEY):
         site.plan()
@@ -211,3 +211,49 @@ def test_a_node_that_cannot_be_read_blocks_only_a_join_that_is_known_to_need_its
     with pytest.raises(PreflightError) as refusal:
         site.plan("")
     assert refusal.value.message.splitlines() == [naming(KEY), naming("m1", "broken disk")]
+
+
+def list_as_own(site: Site) -> None:
+    """Store the model as earlier releases did for keys that differ."""
+    own = PodFile(needed_by="the CNI configuration", copied=False, required=True)
+    stored.write(site.directory, site.model.model_copy(update={"pod_files": dict.fromkeys(SHARED, own)}))
+
+
+def test_different_keys_for_one_subject_are_copied(site: Site) -> None:
+    site.write(pair("calico"), "n2")
+    assert (site.adopt(), site.copies()) == ((), SHARED)
+
+
+@pytest.mark.parametrize(("compared", "down"), [("n1", ""), ("n1", "n2"), ("m1", ""), ("", "")])
+def test_a_model_that_lists_such_keys_as_own_needs_no_refresh(site: Site, compared: str, down: str) -> None:
+    site.write(pair("calico"), "n2")
+    list_as_own(site)
+    if down:
+        site.ssh.machines[down].unreachable = True
+    assert site.copies(compared) == SHARED
+
+
+def test_the_only_ready_node_provides_such_a_key(site: Site) -> None:
+    list_as_own(site)
+    site.state = examples.state(site.state.nodes[0])
+    assert site.copies() == SHARED
+
+
+@pytest.mark.parametrize("self_signed", [False, True])
+def test_keys_without_a_common_ca_are_not_copied(site: Site, *, self_signed: bool) -> None:
+    for name, issuer in (("n1", "first"), ("n2", "second")):
+        issued = issue(new_ca(issuer, NOW), CertificateSubject("calico"), [CLIENT], NOW)
+        own = new_ca("calico", NOW) if self_signed else issued
+        site.write({CERTIFICATE: own.certificate.decode(), KEY: own.key.decode()}, name)
+    assert site.adopt() == (naming(KEY, CERTIFICATE),)
+    with pytest.raises(PreflightError, match=KEY):
+        site.plan()
+
+
+def test_a_nodes_own_key_beside_a_shared_pair_is_not_copied(site: Site) -> None:
+    own = "/etc/calico/ssl/tunnel-key.pem"
+    site.mount("/etc/calico/ssl")
+    for name in NODES:
+        site.write({own: pair("calico")[KEY]}, name)
+    site.write(pair("calico"), "n2")
+    assert (site.adopt(), site.copies()) == ((naming(own),), SHARED)
