@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import cni
 from scaler.model import proxy, systems, versions
 from scaler.model.network import on_one_subnet, overlapping
-from scaler.preflight import Check, NewHost, Violation
+from scaler.preflight import Check, NewHost, Violation, calico_names
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -39,6 +39,7 @@ def _check_network(subject: NewHost) -> Iterator[Violation]:
     driver = cni.driver_for(subject.cluster.settings.cni)
     for item in driver.violations(network, subject.host, subject.facts, nodes):
         yield Violation(item.message, item.remedy, item.warning)
+    yield from calico_names.violations(subject)
     yield from _pools(subject)
     yield from _subnets(subject)
     yield from _mtu(subject)

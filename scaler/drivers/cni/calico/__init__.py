@@ -48,6 +48,7 @@ class CalicoDriver(Plain):
         backend = found.environment.get("CALICO_NETWORKING_BACKEND") or "bird"
         uses_node_cidrs = backend == "none" or _uses_pod_cidr(found.environment)
         store = _store(clients, found.environment)
+        uses_host_names = not isinstance(store, ApiDatastore) and "NODENAME" not in found.environment
         if store is None:
             description = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
             warning = "Calico uses a separate etcd: its IPPools and BGP settings were not read"
@@ -55,6 +56,7 @@ class CalicoDriver(Plain):
                 description=f"{description}, not read",
                 uses_node_cidrs=uses_node_cidrs,
                 datastore="etcd",
+                uses_host_names=uses_host_names,
                 warnings=(warning,),
                 needs_join_step=True,
                 needs_leave_step=True,
@@ -78,6 +80,8 @@ class CalicoDriver(Plain):
         uses_bgp = backend == "bird"
         network = Calico(
             datastore=datastore,
+            uses_host_names=uses_host_names,
+            node_names=names,
             uses_node_cidrs=uses_node_cidrs,
             mesh=bgp.mesh,
             bgp=uses_bgp,

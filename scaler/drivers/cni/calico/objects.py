@@ -81,6 +81,10 @@ class Calico(Network):
     """The network, with what the driver needs again at a join."""
 
     datastore: str = "kubernetes"
+    # Whether calico-node takes the name of its host, and not that of its Node.
+    uses_host_names: bool = False
+    # The Node of each name in Calico's etcd; None if the datastore was not read.
+    node_names: dict[str, str] | None = None
     mesh: bool = True
     bgp: bool = True
     as_number: str = "64512"
