@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING
 
 from scaler.model.base import Value
@@ -18,7 +19,8 @@ class EtcdList(Value):
     """The client URLs that the pods of ``daemonset`` read at their start, from ``key`` of ``config_map``.
 
     The ConfigMap may have several ``copies`` of the list. ``restart_until`` is the value of RESTART_ANNOTATION.
-    ``obstacle`` is the reason why scaler does not change the list.
+    ``obstacle`` is the reason why scaler does not change the list. The network's command-line ``tool`` has its own
+    list, under ``tool_key`` in the YAML file ``tool_config`` on hosts.
     """
 
     title: str
@@ -31,6 +33,9 @@ class EtcdList(Value):
     max_unavailable: int
     restart_until: str
     obstacle: str
+    tool: str
+    tool_config: str
+    tool_key: str
 
     def equals(self, urls: Collection[str]) -> bool:
         """Return whether each copy has exactly ``urls``."""
@@ -57,3 +62,9 @@ class EtcdList(Value):
             f"set each copy of the list to {','.join(sorted(urls))}, then restart the pods that read the list: "
             f"scaler kubectl -- -n {self.namespace} edit {place}"
         )
+
+    def tool_update(self, urls: Collection[str]) -> str:
+        """Return how an operator sets the tool's list to ``urls``."""
+        script = f"s|{self.tool_key}:.*|{self.tool_key}: {','.join(sorted(urls))}|"
+        command = shlex.join(["sed", "-i", script, self.tool_config])
+        return f"scaler does not update its list of etcd members; run on each host that has the file: {command}"

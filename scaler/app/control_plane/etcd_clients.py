@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app import networks
 from scaler.drivers import cni
+from scaler.gateways import kube
 from scaler.plan.recipes import etcd_clients
 from scaler.steps.base import without
 from scaler.steps.etcd.health import client_url
@@ -24,4 +25,6 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
     if found is None:
         return plan
     staying = without(cluster.etcd, {host.name for host in plan.leaving})
-    return etcd_clients.add_to(plan, found, [*map(client_url, staying)], [*map(client_url, plan.joining)])
+    changing = [*plan.hosts_of("adds-node"), *plan.dead]
+    nodes = {node.name for node in kube.nodes(session.kube, changing)} if changing else set()
+    return etcd_clients.add_to(plan, found, [*map(client_url, staying)], [*map(client_url, plan.joining)], nodes)

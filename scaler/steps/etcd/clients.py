@@ -61,6 +61,7 @@ def _update(context: StepContext, leaving: Sequence[Host]) -> None:
     if changed := not found.equals(urls):
         context.note({"etcd_endpoints": sorted(urls), "etcd_endpoints_before": sorted(found.copies[0])})
         driver.set_etcd_list(clients, found, urls)
+    context.later[found.tool] = found.tool_update(urls)
     ClientPods(context, _restart_for(context.kube, found)).restart(everywhere=changed)
 
 

@@ -63,6 +63,9 @@ def read(clients: CniClients, daemonset: str, namespace: str, listed: str) -> Et
         max_unavailable=max(1, limit),
         restart_until=config.get("metadata", {}).get("annotations", {}).get(RESTART_ANNOTATION, ""),
         obstacle=_obstacle(manifest, config),
+        tool="calicoctl",
+        tool_config="/etc/calico/calicoctl.cfg",
+        tool_key="etcdEndpoints",
     )
 
 

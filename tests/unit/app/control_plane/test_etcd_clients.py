@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -11,6 +12,7 @@ from scaler.app import status
 from scaler.app.control_plane import add, remove, replace
 from scaler.cli.output import plan_view
 from scaler.errors import GuardError
+from scaler.gateways.local.process import run
 from scaler.plan import health
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane
@@ -245,3 +247,32 @@ def test_the_last_member_of_a_list_that_cannot_be_updated_stays(tmp_path: Path, 
 def test_a_node_that_is_left_in_etcd_is_reported_by_calicos_name(tmp_path: Path) -> None:
     cluster = WithCalico(tmp_path, urls("m1 m2 m3"), masters=3)
     assert cluster.run("remove-master m3").later["m3"] == naming("calicoctl delete node host-m3")
+
+
+@pytest.mark.parametrize(
+    ("command", "size", "listed", "new"),
+    [
+        ("add-master m2 m3", 1, "m1", "m2 m3"),
+        ("replace-master m1 m2", 1, "m1", "m2"),
+        ("replace-master m3 m4 --dead", 3, "m3", "m4"),
+        ("remove-master m3", 3, "m3", ""),
+    ],
+)
+def test_the_plan_counts_each_restart(tmp_path: Path, command: str, size: int, listed: str, new: str) -> None:
+    cluster = WithCalico(tmp_path, urls(listed), *new.split(), masters=size)
+    if "--dead" in command:
+        cluster.lose("m3")
+    plan = cluster.plan(command)
+    (announced,) = re.findall("restarts the (.*) pods", "\n".join(plan.warnings))
+    assert cluster.session().run(plan, []).failed == {}
+    restarts = sum(len(starts) - 1 for name, starts in cluster.started.items() if name not in plan.dead)
+    assert sum(map(int, re.findall(r"\d+", announced))) == restarts
+
+
+def test_the_result_has_the_command_that_updates_calicoctl(tmp_path: Path) -> None:
+    cluster, config = WithCalico(tmp_path, urls("m1"), "m2", "m3", masters=1), tmp_path / "calicoctl.cfg"
+    text = "spec:\n  etcdEndpoints: {}\n  etcdKeyFile: /key.pem\n"
+    config.write_text(text.format(urls("m1")))
+    command = cluster.run("add-master m2 m3").later["calicoctl"].partition(": ")[2]
+    run(["sh", "-c", command.replace("/etc/calico", str(tmp_path))])
+    assert config.read_text() == text.format(urls("m1 m2 m3"))
