@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.kube import Kube
-    from scaler.gateways.local.store import Binary, Store
+    from scaler.gateways.local.store import Binary
     from scaler.gateways.ssh import Ssh, https
     from scaler.install.credentials import Names
-    from scaler.install.workers import PlanningSession, Progress
+    from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState
     from scaler.plan.plan import Plan
@@ -135,7 +135,7 @@ class MasterInstaller(ABC):
         """Describe the files that a new host gets."""
 
     @abstractmethod
-    def binaries(self, cluster: Cluster, store: Store, host: Host, group: Group) -> Sequence[HostFile]:
+    def binaries(self, context: JoinContext, host: Host, group: Group) -> Sequence[HostFile]:
         """Return the binaries that the new ``host`` gets, without those of its node."""
 
     @abstractmethod
@@ -279,12 +279,12 @@ class TemplateMasters(MasterInstaller):
             "Verify that its serving certificates have all names and addresses that clients use.",
         ]
 
-    def binaries(self, cluster: Cluster, store: Store, host: Host, group: Group) -> Sequence[HostFile]:
+    def binaries(self, context: JoinContext, host: Host, group: Group) -> Sequence[HostFile]:
         """Return the binaries of etcd, of the control plane, or of both."""
-        settings = cluster.settings.for_host(host)
+        settings = context.cluster.settings.for_host(host)
         files = etcd_binaries(settings) if group == "etcd" else master_binaries(settings)
-        has_member = group == "etcd" or cluster.own_etcd
-        return from_store(store, [each for each in files if has_member or each.component != "etcd"])
+        has_member = group == "etcd" or context.cluster.own_etcd
+        return from_store(context.store, [each for each in files if has_member or each.component != "etcd"])
 
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
         """Issue the credentials once in a run; return ``etcd_config`` with the configured or the inherited quota."""

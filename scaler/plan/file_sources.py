@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
 
 
-def may_serve(cluster: Cluster, host: Host) -> bool:
+def _may_serve(cluster: Cluster, host: Host) -> bool:
     """Return whether ``host`` may serve files: the API must not depend on its disk or its network."""
     return cluster.settings.peer_transfer and host.name not in cluster.control_plane
 
@@ -35,7 +35,7 @@ def add_to_plan(cluster: Cluster, state: ClusterState | None, plan: Plan) -> Pla
         if sources.keys() == wanted:
             break
         ready = state is None or (host.name in nodes and nodes[host.name].ready)
-        if ready and host.name not in own and _arch(cluster, host) in wanted and may_serve(cluster, host):
+        if ready and host.name not in own and _arch(cluster, host) in wanted and _may_serve(cluster, host):
             sources.setdefault(_arch(cluster, host), host.name)
     return plan.model_copy(update={"file_sources": sources})
 

@@ -91,7 +91,7 @@ def with_fetch(
     def fetch(file: HostFile) -> None:
         fetch_programs(ssh, [host] if host else [], {file.dest: Program(sha256=file.digest)}, progress)
 
-    return [file if file.path.exists() else file._replace(fetch=partial(fetch, file)) for file in files]
+    return [file._replace(fetch=partial(fetch, file)) for file in files]
 
 
 def architecture_errors(
@@ -145,7 +145,7 @@ def fetch_programs(
         else:
             raise IntegrityError(
                 f"{path} could not be copied: {'; '.join(errors) or 'no worker is Ready'}",
-                hint=f"put the program with that SHA-256 at {target}; nothing was changed",
+                hint=f"put the program with that SHA-256 at {target}",
             )
 
 

@@ -44,12 +44,12 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.gateways.kube import Kube
-    from scaler.gateways.local.store import Binary, Store
+    from scaler.gateways.local.store import Binary
     from scaler.gateways.ssh import Ssh, https
     from scaler.install.masters import Addition, Group, Installation, RunPlaybook
     from scaler.install.reference.master import Part
     from scaler.install.reference.master_bundle import Reference
-    from scaler.install.workers import PlanningSession, Progress
+    from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState
     from scaler.model.worker_model import WorkerModel
@@ -110,7 +110,7 @@ class ReferenceMasters(MasterInstaller):
     def prepare_build(
         self, session: PlanningSession, state: ClusterState, addition: Addition, progress: Progress
     ) -> MasterBuild:
-        """Read the reference, issue the new hosts' certificates in memory, and copy its programs to this machine."""
+        """Read the reference, issue the new hosts' certificates in memory, and inspect its programs."""
         hosts, source = addition.hosts, getattr(session.cluster, addition.group)[0]
         progress(f"reading the files of {source.name}")
         reference = self._prepared = _read_reference(session, source, addition)
@@ -118,7 +118,7 @@ class ReferenceMasters(MasterInstaller):
         programs = {path: Program(sha256=digest) for part in parts for path, digest in part.setup.programs.items()}
         if refused := binaries.refused_logins(session.ssh, hosts, programs):
             raise PreflightError(as_text(refused), hint="nothing was changed")
-        binaries.fetch_programs(session.ssh, [source], programs, progress)
+        binaries.inspect_programs(session.ssh, source, programs)
         if errors := binaries.architecture_errors(session.ssh, hosts, programs, source.name):
             lines = (f"{name}: refused: system: {e.message} → {e.hint}" for name, e in errors.items())
             raise PreflightError("\n".join(lines), hint="nothing was changed")
@@ -174,10 +174,11 @@ class ReferenceMasters(MasterInstaller):
             f"Issue from the same CAs, with the same subjects: {', '.join(source.issued)}.",
         ]
 
-    def binaries(self, cluster: Cluster, store: Store, host: Host, group: Group) -> Sequence[HostFile]:
-        """Return the reference's programs."""
+    def binaries(self, context: JoinContext, host: Host, group: Group) -> Sequence[HostFile]:
+        """Return the reference's programs, which are copied to this machine when a new host lacks them."""
         programs = (each for part in self._reference.parts for each in part.setup.programs.items())
-        return [HostFile(digest, binaries.directory() / digest, path) for path, digest in programs]
+        files = [HostFile(digest, binaries.directory() / digest, path) for path, digest in programs]
+        return binaries.with_fetch(files, context.ssh, self._reference.parts[0].host, context.say_in_any_step)
 
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
         """Return the reference's files as a bundle."""

@@ -43,7 +43,7 @@ from scaler.model.node_marks import Marks
 from scaler.model.worker_model import ModelFile, NodeValues, is_for_peers, placeholder
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, request
-from scaler.plan import file_sources, pod_cidrs
+from scaler.plan import pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
 from scaler.preflight import as_text
@@ -360,16 +360,14 @@ def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | Non
 def copy_from_node(
     session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
 ) -> FromModel:
-    """Copy images, and the programs that it will not serve itself, from the ``running`` node, or else from a master."""
+    """Copy the images of the ``running`` node and inspect its programs; without one, copy both from a master."""
     if running:
         source = session.cluster.hosts()[running.node.name]
-        programs = dict(model.programs)
-        if file_sources.may_serve(session.cluster, source):
-            # New hosts get these from the node itself.
-            there = {path: each for path, each in programs.items() if running.setup.programs.get(path) == each.sha256}
-            binaries.inspect_programs(session.ssh, source, there)
-            programs = {path: each for path, each in programs.items() if path not in there}
-        binaries.fetch_programs(session.ssh, [source], programs, progress)
+        # The run copies these, and only if no worker serves them.
+        there = {path: each for path, each in model.programs.items() if running.setup.programs.get(path) == each.sha256}
+        binaries.inspect_programs(session.ssh, source, there)
+        others = {path: each for path, each in model.programs.items() if path not in there}
+        binaries.fetch_programs(session.ssh, [source], others, progress)
         images = _images(session, model, source, progress)
     else:
         masters = [host for host in session.cluster.masters if (node := state.node(host.name)) and node.ready]

@@ -41,6 +41,7 @@ def plan(cluster: Cluster, removal: Plan, addition: Plan | None) -> Plan:
         identities=removal.identities,
         pods=removal.pods,
         inherited_variables=addition.inherited_variables if addition else {},
+        file_sources=addition.file_sources if addition else {},
         from_master=addition and addition.from_master,
         from_model=addition and addition.from_model,
         entries=(addition and addition.entries) or removal.entries,

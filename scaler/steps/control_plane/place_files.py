@@ -58,7 +58,7 @@ def install_hosts(
     context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in (etcd_servers or {}).items()}
     variables: dict[str, dict[str, Any]] = {}
     if first or staging:
-        files = partial(installer.binaries, context.cluster, context.store, group=joins)
+        files = partial(installer.binaries, context, group=joins)
         send_ahead.start(context, hosts, files, of_node=False)
 
     def prepare(host: Host) -> None:

@@ -59,3 +59,11 @@ def test_a_program_that_has_changed_on_its_host_is_not_kept() -> None:
     with pytest.raises(IntegrityError, match="w1"):
         file.fetch()
     assert not file.path.exists()
+
+
+def test_a_damaged_copy_is_replaced() -> None:
+    file = kubelet_on_w1("kubelet")
+    file.fetch()
+    file.path.write_text("kube")
+    kubelet_on_w1("kubelet").fetch()
+    assert file.path.read_text() == "kubelet"
