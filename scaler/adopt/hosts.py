@@ -7,7 +7,6 @@ from ipaddress import ip_address
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-import paramiko
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.adopt.model import AdoptionFacts, HostReading
@@ -17,6 +16,7 @@ from scaler.facts.components.collect import SetUp
 from scaler.gateways import dns
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import SSH_PORT, HostKeyError, LoginError, ParamikoSsh, fingerprint, host_script
+from scaler.gateways.ssh.known_hosts import keys_of, revoked_keys
 from scaler.model.base import Value, input_error
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import Connection, Host
@@ -26,12 +26,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
 
+    # Raises an error unless the operator accepts these fingerprints, by host.
+    import paramiko
     from pydantic import SecretStr
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.state import Node
 
-    # Raises an error unless the operator accepts these fingerprints, by host.
     Accept = Callable[[Mapping[str, str]], None]
 
 
@@ -142,19 +143,25 @@ def trust(
     """Add the SSH keys of ``hosts`` to ``target``; each has the addresses or DNS names that are tried, in order.
 
     Returns the one that shows a key for each host, and the errors of the other hosts. Keys that the operator does not
-    trust yet are confirmed by ``accept``. Raises HostKeyError if a key has changed.
+    trust yet are confirmed by ``accept``. Raises HostKeyError if a key has changed, or is revoked.
     """
-    trusted = paramiko.HostKeys(str(login.known_hosts) if login.known_hosts.is_file() else None)
+    revoked = revoked_keys(login.known_hosts)
     with closing(ParamikoSsh(target)) as ssh:
         shown = run_each(hosts, lambda name: _first_key(ssh, login, hosts[name]))
     keys = {name: found for name, found in shown.items() if not isinstance(found, ScalerError)}
     unknown = {}
     for name, (address, key) in keys.items():
-        port, known = login.connection(address).port, None
+        if key.get_base64() in revoked:
+            raise HostKeyError(
+                f"{name} ({address}) shows {fingerprint(key)}, which {login.known_hosts} marks as revoked",
+                hint="give the host a new SSH host key",
+            )
+        port = login.connection(address).port
+        known = keys_of(login.known_hosts, _entry(address, port))
         # A name may resolve only on the jump host.
         with suppress(InputError):
-            known = trusted.lookup(_entry(address, port)) or trusted.lookup(_entry(resolve_address(address), port))
-        same = known.get(key.get_name()) if known else None
+            known = known or keys_of(login.known_hosts, _entry(resolve_address(address), port))
+        same = next((each for each in known if each.get_name() == key.get_name()), None)
         if same is not None and same != key:
             raise HostKeyError(
                 f"{name} ({address}) shows {fingerprint(key)}, {login.known_hosts} has {fingerprint(same)}",

@@ -29,6 +29,7 @@ from scaler.gateways.local.store import Binary, cache_dir
 from scaler.gateways.meter import Meter
 from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
 from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.ssh.known_hosts import copy_other_hosts
 from scaler.gateways.timeouts import VARIABLE, factor, set_factor
 from scaler.install.reference import stored
 from scaler.model import versions
@@ -67,6 +68,8 @@ class Choices(NamedTuple):
     administrator: Administrator | None = None
     installer_inventory: Path | None = None
     settings: Settings | None = None
+    # Whether the inventory also gets the operator's SSH host keys of hosts outside the cluster.
+    all_host_keys: bool = False
 
 
 class Adopted(NamedTuple):
@@ -114,6 +117,9 @@ def adopt(
     try:
         with new_directory(target) as partial:
             found = _read_cluster(address, name, partial, login, accept, progress, choices)
+            if choices.all_host_keys and login.known_hosts.is_file():
+                count = copy_other_hosts(login.known_hosts, partial / "known_hosts")
+                progress(f"SSH host keys copied from {login.known_hosts} for hosts that join later: {count}")
             progress("checking the new inventory")
             cluster = inventory.read(partial)
             found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster), *_unsaved(login, target)))

@@ -12,6 +12,7 @@ from scaler.errors import InputError, IntegrityError, PartialError, ScalerError,
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, fingerprint, host_key
+from scaler.gateways.ssh.known_hosts import has_any_name
 from scaler.model import logins
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import Connection, Host
@@ -192,10 +193,8 @@ def _fetch_keys(cluster: Cluster, hosts: Sequence[SshTarget]) -> tuple[dict[str,
 def _write(path: Path, hosts: Sequence[SshTarget], keys: Mapping[str, Sequence[paramiko.PKey]]) -> None:
     """Replace the keys of the ``hosts`` that have new ``keys``; all other lines stay."""
     old = path.read_text(encoding="utf-8").splitlines() if path.exists() else []
-    if any(line.startswith("|1|") for line in old):
-        raise InputError(f"{path} has hashed names, which scaler cannot replace", hint="add the keys by hand")
     replaced = set[str]().union(*(host.names for host in hosts if host.name in keys))
-    kept = [line for line in old if not replaced & set(line.split(" ", 1)[0].split(","))]
+    kept = [line for line in old if not has_any_name(line, replaced)]
     new = [
         f"{','.join(sorted(host.names))} {key.get_name()} {key.get_base64()}"
         for host in hosts

@@ -175,8 +175,12 @@ def adopt(
         bool, typer.Option("--ask-become-pass", help="Prompt for the sudo password; it is not saved.")
     ] = False,
     known_hosts: Annotated[
-        Path, typer.Option(help="File with SSH host keys that you trust; others need your confirmation.")
-    ] = Path("~/.ssh/known_hosts"),
+        Path | None,
+        typer.Option(
+            help="File with SSH host keys that you trust, also of hosts that join later; others need your "
+            "confirmation. Without it, ~/.ssh/known_hosts is used for the present hosts."
+        ),
+    ] = None,
     refresh: Annotated[
         bool,
         typer.Option(
@@ -251,6 +255,7 @@ def adopt(
             ssh_addresses=tuple(ssh_address or ()),
             administrator=kubeconfigs.read_local(kubeconfig.expanduser()) if kubeconfig else None,
             installer_inventory=installer_inventory.expanduser().absolute() if installer_inventory else None,
+            all_host_keys=known_hosts is not None,
         )
         passwords = {"password": _password("SSH", "--ask-pass")} if ask_pass else {}
         passwords |= {"sudo_password": _password("sudo", "--ask-become-pass")} if ask_become_pass else {}
@@ -269,7 +274,8 @@ def adopt(
                 error if different else None,
             )
             return
-        login = Login(user, port, key.expanduser().absolute() if key else None, known_hosts.expanduser())
+        trusted = known_hosts or Path("~/.ssh/known_hosts")
+        login = Login(user, port, key.expanduser().absolute() if key else None, trusted.expanduser())
         login = login._replace(more=parse_jump(jump, user) if jump else {}, passwords=passwords)
         target = service.new_inventory_path(name, directory)
         found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, choices)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -9,21 +10,53 @@ import paramiko
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
     from pathlib import Path
 
 _HASHED = "|1|"
+_PLAIN_LINE = re.compile(r"(?m)^[ \t]*([^\s#@*?!]+)[ \t]+((?:ssh|ecdsa)-\S+)[ \t]+(\S+)")
+_REVOKED = re.compile(r"(?m)^[ \t]*@revoked[ \t]+\S+[ \t]+\S+[ \t]+(\S+)")
 
 
 def keys_of(path: Path, name: str) -> list[paramiko.PKey]:
     """Return the first key of each type that the file has for ``name``; lines that paramiko cannot read are skipped."""
     keys = dict[str, paramiko.PKey]()
-    for line in _lines_about(path, name) if path.exists() else ():
+    for line in _lines_about(path, name) if path.is_file() else ():
         with suppress(InvalidHostKey, paramiko.SSHException, ValueError):
             entry = HostKeyEntry.from_line(line)
             if entry and entry.key:
                 keys.setdefault(entry.key.get_name(), entry.key)
     return list(keys.values())
+
+
+def revoked_keys(path: Path) -> set[str]:
+    """Return the keys that the file marks as revoked, in base64."""
+    return set(_REVOKED.findall(path.read_text(encoding="utf-8", errors="replace"))) if path.is_file() else set()
+
+
+def has_any_name(line: str, names: Collection[str]) -> bool:
+    """Return whether a line is for one of ``names``, which it may have hashed."""
+    if line.startswith(_HASHED):
+        return any(_is_for(line.split(maxsplit=1)[0], name) for name in names)
+    return any(each in names for each in line.partition(" ")[0].split(","))
+
+
+def copy_other_hosts(source: Path, target: Path) -> int:
+    """Append the keys of hosts that only ``source`` has to ``target``, and return their number.
+
+    Patterns, CAs and revoked keys are left out.
+    """
+    known = {line.partition(" ")[0] for line in target.read_text(encoding="utf-8").splitlines()}
+    text = source.read_text(encoding="utf-8", errors="replace")
+    revoked = revoked_keys(source)
+    lines = []
+    for listed, kind, key in _PLAIN_LINE.findall(text):
+        names = [name for name in listed.split(",") if not has_any_name(name, known)]
+        if names and key not in revoked:
+            lines.append(f"{','.join(names)} {kind} {key}\n")
+    with target.open("a", encoding="utf-8") as file:
+        file.writelines(lines)
+    return len(lines)
 
 
 def _lines_about(path: Path, name: str) -> Iterator[str]:

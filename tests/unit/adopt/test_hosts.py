@@ -15,6 +15,7 @@ from scaler.app.inventory.existing import ApiReading
 from scaler.errors import InputError, PreflightError
 from scaler.facts.components.collect import SetUp
 from scaler.facts.components.model import HostProperties
+from scaler.gateways.ssh import HostKeyError
 from tests.servers.sshd import sshd
 from tests.unit import examples
 
@@ -52,6 +53,17 @@ def test_the_first_address_that_shows_a_key_is_trusted_under_its_name(tmp_path: 
         answered, errors = hosts.trust(login, tried, tmp_path / "new", lambda _: pytest.fail("the key is known"))
     assert (answered, list(errors)) == ({"w1": "w1.example"}, ["w2"])
     assert (tmp_path / "new").read_text().startswith(f"[w1.example]:{login.port} ")
+
+
+def test_a_line_for_a_ca_is_skipped_and_a_revoked_key_is_refused(tmp_path: Path) -> None:
+    with sshd(tmp_path) as server:
+        login, tried = Login("ops", server.connection.port, None, tmp_path / "known_hosts"), {"w1": ["127.0.0.1"]}
+        line = login.known_hosts.read_text().strip()
+        login.known_hosts.write_text(f"@cert-authority {line}\n{line}\n")
+        assert hosts.trust(login, tried, tmp_path / "new", lambda _: pytest.fail("the key is known"))[1] == {}
+        login.known_hosts.write_text(f"@revoked {line}\n{line}\n")
+        with pytest.raises(HostKeyError, match="revoked"):
+            hosts.trust(login, tried, tmp_path / "new", lambda _: None)
 
 
 def test_a_name_that_leads_to_another_machine_is_refused() -> None:
