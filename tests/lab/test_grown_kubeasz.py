@@ -14,6 +14,7 @@ from scaler.lab.layouts import LabLayout
 from scaler.pki import alike
 from scaler.pki.certificates import Pair
 from tests.lab.foreign import Foreign, adopted
+from tests.lab.judge import assert_cluster_works
 from tests.messages import naming
 
 if TYPE_CHECKING:
@@ -27,9 +28,9 @@ CERTIFICATE, KEY = "/etc/calico/ssl/calico.pem", "/etc/calico/ssl/calico-key.pem
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
-    """A cluster whose second worker has another key for Calico, as after ``ezctl add-node``; n3, n4, m2 are empty."""
+    """A cluster whose second worker has another key for Calico, as after ``ezctl add-node``; n3 to n5, m2 are empty."""
     shape = ["--workers=3", "--network=calico-bgp"]
-    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), shape, ["--workers=4", "--masters=2"]) as found:
+    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), shape, ["--workers=5", "--masters=2"]) as found:
         ca = Pair(*(found.shell("m1", f"cat /etc/kubernetes/ssl/{name}.pem").encode() for name in ("ca", "ca-key")))
         issued = alike.issue(found.shell("n1", f"cat {CERTIFICATE}"), ca, str, datetime.now(UTC))
         for path, pem in zip((CERTIFICATE, KEY), issued, strict=True):
@@ -102,3 +103,7 @@ def test_a_master_joins_with_programs_that_were_copied_after_the_plan(
     assert (is_copied("etcd"), is_copied("kubelet")) == (True, False)
     assert naming("6 pods", "calico-node") in warnings
     assert result["later"]["calicoctl"] == naming(cluster.hosts["m2"].address)
+
+
+def test_applications_work(cluster: Foreign) -> None:
+    assert_cluster_works(cluster)
