@@ -129,6 +129,8 @@ class HostFacts(SystemFacts):
     """The facts of one host; this model validates the output of the probe."""
 
     hostname: str
+    # The name under which calico-node has run on this disk.
+    calico_name: str = ""
     machine_id: str
     product_uuid: str
     macs: tuple[str, ...]

@@ -170,6 +170,7 @@ def read(**request: Any) -> Json:
     containerd, receipts = shutil.which("containerd", path=SYSTEM_PATH), claims()
     return {
         "hostname": socket.gethostname(),
+        "calico_name": text("/var/lib/calico/nodename"),
         "machine_id": text("/etc/machine-id"),
         "product_uuid": text("/sys/class/dmi/id/product_uuid").lower(),
         "macs": sorted(text("/sys/class/net/%s/address" % name) for name in own),
