@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 # A node that is down is still Ready for a while, so one is not enough.
 PER_HOST = 2
 # How long after the probes the plan waits for the first node, and then for the others.
-_FIRST_SECONDS = 1.0
+_FIRST_SECONDS = 3.0
 _OTHERS_SECONDS = 0.3
 
 

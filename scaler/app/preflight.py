@@ -101,7 +101,8 @@ def inspect(  # noqa: PLR0913 - all but three are named
             facts, clock = probed[host.name]
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
             running, not_compared = samples.of(host)
-            subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model), of_site, running)
+            glibc = _glibc(session, host, becomes, model)
+            subject = NewHost(host, facts, clock, *about, glibc, of_site, running, seen.features)
             if subject.ours or (facts.leftovers and not facts.receipt and session.cluster.settings.adopted):
                 session.installed.add(host.name)
             found = preflight.examine(subject, prepare=session.may_prepare) + not_compared

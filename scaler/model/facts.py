@@ -115,6 +115,8 @@ class SystemFacts(Value):
     may_lower_oom_score: bool = True
     firewalld: Firewalld | None = None
     network_manager: NetworkManager | None = None
+    networkd_deletes_routes: bool = False
+    memory_bytes: int = 0
 
 
 class DockerFacts(Value):

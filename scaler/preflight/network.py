@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 _NAMED = 5
 # NetworkManager reads it last, so no other file replaces the list.
 _UNMANAGED_FILE = "/etc/NetworkManager/conf.d/zz-kubernetes.conf"
+_NETWORKD_DIRECTORY = "/etc/systemd/networkd.conf.d"
 _INTERFACES = {
     "routed": ("cni0",),
     "flannel": ("cni0", "flannel*"),
@@ -143,6 +144,17 @@ def _check_network_manager(subject: NewHost) -> Iterator[Violation]:
     )
 
 
+def _check_networkd(subject: NewHost) -> Iterator[Violation]:
+    """Warn if systemd-networkd would delete the static routes of an adopted cluster, which nothing restores."""
+    if subject.facts.networkd_deletes_routes and subject.model and subject.model.uses("peer_ip"):
+        write = f"printf '[Network]\\nManageForeignRoutes=no\\n' > {_NETWORKD_DIRECTORY}/90-pod-routes.conf"
+        yield Violation(
+            "systemd-networkd deletes the routes to other nodes' pods whenever it restarts; "
+            f"to prevent it: mkdir -p {_NETWORKD_DIRECTORY} && {write}",
+            warning=True,
+        )
+
+
 def _is_unmanaged(name: str, devices: Sequence[str]) -> bool:
     example = name.replace("*", "0")
     patterns = (each.removeprefix("interface-name:").lstrip("~=") for each in devices)
@@ -258,5 +270,6 @@ def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
 CHECKS = [
     Check("network", _check_network, of_nodes=True),
     Check("network_manager", _check_network_manager, of_nodes=True),
+    Check("networkd", _check_networkd, of_nodes=True),
     Check("proxy", _check_proxy, of_nodes=True),
 ]

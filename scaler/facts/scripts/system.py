@@ -1,4 +1,4 @@
-"""Read the versions of a host's system and load balancers, and the settings of firewalld and NetworkManager."""
+"""Read the versions of a host's system and load balancers, and the settings of its firewall and network services."""
 
 import glob
 import json
@@ -108,6 +108,15 @@ def network_manager() -> Optional[Json]:
     return {"running": running, "unmanaged": unmanaged(query("NetworkManager", "--print-config"))}
 
 
+def networkd_deletes_routes() -> bool:
+    """Return whether systemd-networkd runs, and deletes the routes of others when it restarts."""
+    if not os.path.exists("/run/systemd/netif/state"):
+        return False
+    configuration = query("systemd-analyze", "cat-config", "systemd/networkd.conf")
+    values = re.findall(r"(?m)^\s*ManageForeignRoutes\s*=\s*(\w+)", configuration)
+    return not values or values[-1].lower() not in ("no", "false", "off", "0")
+
+
 def may_be_edited(paths: Iterable[str]) -> bool:
     """Return whether any of ``paths`` may have changed since scaler wrote it; scaler_bundle does the exact check."""
     records = json.loads(read_text(RECORDS + "/written") or "{}").get("files", {})
@@ -137,5 +146,7 @@ def read(*, balancers: List[str], joins: bool, balancer_files: Sequence[str] = (
             may_lower_oom_score=not container or may_lower_oom_score(),
             firewalld=firewalld(),
             network_manager=network_manager(),
+            networkd_deletes_routes=networkd_deletes_routes(),
+            memory_bytes=os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
         )
     return facts

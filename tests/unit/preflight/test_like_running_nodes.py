@@ -10,6 +10,8 @@ from scaler.app import preflight
 from scaler.gateways.kube import nodes
 from scaler.gateways.ssh import SshResult
 from scaler.model.network import Network
+from scaler.model.node_features import RESERVE
+from scaler.model.worker_model import placeholder
 from scaler.preflight import examine, probe
 from tests.fakes.context import hosts
 from tests.fakes.session import session
@@ -88,3 +90,18 @@ def test_a_dual_stack_host_has_no_finding(inventory: dict[str, Any]) -> None:
 
 def test_missing_ipv6_is_a_warning_if_the_nodes_files_need_no_address() -> None:
     assert [each.warning for each in examine(subject(cluster=DUAL, **adopted(""))) if each.check == "ipv6"] == [True]
+
+
+@pytest.mark.parametrize(
+    ("becomes", "features", "refused"),
+    [("masters", (RESERVE,), True), ("workers", (RESERVE,), False), ("masters", (), False)],
+)
+def test_a_host_needs_more_memory_than_it_will_reserve(becomes: str, features: tuple[str], *, refused: bool) -> None:
+    host = subject(memory_bytes=1500 << 20, becomes=becomes)._replace(features=features)
+    assert [each.message for each in examine(host) if each.check == "memory"] == [naming("1500Mi", "1636Mi")] * refused
+
+
+def test_networkd_is_named_only_where_nothing_restores_the_routes() -> None:
+    with_routes = adopted("", f"ExecStart=ip route add {placeholder('peer_cidr')} via {placeholder('peer_ip')}")
+    assert messages("networkd", networkd_deletes_routes=True, **with_routes) == [naming("ManageForeignRoutes=no")]
+    assert messages("networkd", **with_routes) == messages("networkd", networkd_deletes_routes=True) == []

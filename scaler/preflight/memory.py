@@ -1,0 +1,32 @@
+"""Check that the reservations leave memory for pods; a kubelet that reserves more than its host has does not start."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.model import reservations
+from scaler.model.resources import ONE, amount, quantity
+from scaler.preflight import Check, NewHost, Violation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+# What two CoreDNS pods request.
+_FOR_PODS = "140Mi"
+
+
+def _check(subject: NewHost) -> Iterator[Violation]:
+    memory = subject.facts.memory_bytes * ONE
+    if not (subject.reserves and memory):
+        return
+    own = reservations.defaults(master=subject.becomes == "masters")
+    reserved = reservations.total(subject.kubelet_config, own)["memory"]
+    if memory - reserved < amount(_FOR_PODS):
+        yield Violation(
+            f"it has {quantity('memory', memory)} of memory, and its kubelet would reserve "
+            f"{quantity('memory', reserved)}: too little is left for pods",
+            "add memory, lower kubeReserved in kubelet_config, or set reserve_resources: false",
+        )
+
+
+CHECKS = [Check("memory", _check, of_nodes=True)]
