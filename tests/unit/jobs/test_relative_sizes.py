@@ -81,6 +81,11 @@ def workers(machines: Controllers) -> int:
     return len(machines.kube.of("Node").keys() - {"m1"})
 
 
+def let_only_w6_join(machines: Controllers) -> None:
+    for name in ("w7", "w8", "w9"):
+        machines.fakes.playbooks.fails["worker_install.yml", name] = "disk full"
+
+
 def kill() -> None:
     raise PowerCutError
 
@@ -92,7 +97,7 @@ def test_each_run_applies_the_number(machines: Controllers, job: Job, size: str,
 
 
 def test_a_retry_adds_only_the_missing_worker(machines: Controllers, job: Job) -> None:
-    machines.fakes.playbooks.fails["worker_install.yml", "w7"] = "disk full"
+    let_only_w6_join(machines)
     job.after_first = machines.fakes.playbooks.fails.clear
     record = job("workers: +2", RETRY)
     assert (record.ran[0].exit_code, record.message, record.added, workers(machines)) == (2, "", ("w6", "w7"), 7)
@@ -107,8 +112,13 @@ def test_a_retry_removes_only_the_remaining_worker(machines: Controllers, job: J
 
 
 def test_a_retry_keeps_the_workers_that_a_person_added(machines: Controllers, job: Job) -> None:
-    machines.fakes.playbooks.fails["worker_install.yml", "w7"] = "disk full"
-    job.after_first = lambda: machines.scaler("add-node", "w8", "w9", "--yes")
+    let_only_w6_join(machines)
+
+    def add_by_hand() -> None:
+        machines.fakes.playbooks.fails.clear()
+        machines.scaler("add-node", "w8", "w9", "--yes")
+
+    job.after_first = add_by_hand
     assert (job("workers: +2", RETRY).message, workers(machines)) == ("", 8)
 
 
@@ -134,10 +144,10 @@ def test_a_job_is_refused_while_the_runs_of_other_machines_are_unknown(machines:
 
 
 def test_runs_resume_adds_only_the_planned_workers(machines: Controllers) -> None:
-    machines.fakes.playbooks.fails["worker_install.yml", "w7"] = "disk full"
+    let_only_w6_join(machines)
     run = machines.scaler("scale", "--workers", "+2", "--yes", exit_code=2)["data"]["run"]
     machines.fakes.playbooks.fails.clear()
-    assert (machines.scaler("runs", "resume", run, "--yes")["data"]["added"], workers(machines)) == (["w7"], 7)
+    assert (machines.scaler("runs", "resume", run, "--yes")["data"]["added"], workers(machines)) == (["w9"], 7)
 
 
 def test_a_job_that_was_killed_after_its_command_does_not_repeat_it(machines: Controllers, job: Job) -> None:
@@ -149,7 +159,7 @@ def test_a_job_that_was_killed_after_its_command_does_not_repeat_it(machines: Co
 
 
 def test_the_hint_after_a_partial_success_has_the_absolute_size(machines: Controllers) -> None:
-    machines.fakes.playbooks.fails["worker_install.yml", "w7"] = "disk full"
+    let_only_w6_join(machines)
     error = machines.scaler("scale", "--workers", "+2", "--yes", exit_code=2)["error"]
     assert error["hint"] == naming("scaler scale --workers 7 --cluster prod")
 
