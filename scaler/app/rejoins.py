@@ -117,7 +117,6 @@ class RejoinFinder:
         group = cluster.masters if self.as_masters else cluster.workers
         if cluster.settings.adopted or any(host.name == member.name for member in group):
             return False
-        # A new master also loses its local load balancer in that step.
         wanted = f"https://{cluster.settings.endpoint_for(host, master=False)}"
         return self.as_masters or installed.server not in {"", wanted}
 

@@ -81,8 +81,10 @@ def _check_ports(subject: NewHost) -> Iterator[Violation]:
     if subject.model and not subject.ours:
         server = urlsplit(subject.model.kubelet.server)
         wanted |= {server.port or 443: "local load balancer"} if is_loopback(server.hostname or "") else {}
+    # The local load balancer of a worker that becomes a master is stopped by the plan.
+    own = (*_OURS, "haproxy") if subject.cluster.settings.loadbalancer == "local" else tuple(_OURS)
     for listener in subject.facts.listeners:
-        if listener.port in wanted and not (subject.ours and listener.process.startswith(tuple(_OURS))):
+        if listener.port in wanted and not (subject.ours and listener.process.startswith(own)):
             yield Violation(
                 f"port {listener.port} ({wanted[listener.port]}) is taken by {listener.process}",
                 f"stop {listener.process} there",

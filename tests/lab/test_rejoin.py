@@ -26,7 +26,7 @@ DROP_PODS = "table ip fault { chain in { type filter hook prerouting priority -3
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    up = ("--workers", "4", "--loadbalancer", "local")
+    up = ("--workers", "4", "--loadbalancer", "local", "--loadbalancers", "0")
     with running_cluster(f"{NAME}again", tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up) as found:
         if "n1" not in found.nodes():
             succeed(found, "add-node", "n1", "n2", "n3")

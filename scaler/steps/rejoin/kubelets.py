@@ -25,22 +25,17 @@ class MoveKubelets(FixedDescription, NoUndo):
     """Ensure that the kubelet's kubeconfig has the right API endpoint; the installation then restarts the kubelet."""
 
     title = "Set the kubelet's API endpoint"
-    description = ("Write the API endpoint into the kubelet's kubeconfig. On a master, stop the local load balancer.",)
+    description = ("Write the API endpoint into the kubelet's kubeconfig.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Edit the kubeconfigs in parallel."""
-        cluster = context.cluster
-        masters = {host.name for host in hosts if context.is_master(host)}
+        settings = context.cluster.settings
 
         def move(host: Host) -> None:
-            request = {"server": f"https://{cluster.settings.endpoint_for(host, master=host.name in masters)}"}
+            request = {"server": f"https://{settings.endpoint_for(host, master=context.is_master(host))}"}
             failed = "the kubelet's kubeconfig cannot be written"
             host_script.read(context.ssh, host, "rejoin.node.move_kubelet", request, Value, failed=failed)
-            if host.name in masters and cluster.settings.loadbalancer == "local":
-                units.stop(context, host, "kube-lb.service")
 
-        # Later steps must not expect a local load balancer on these hosts.
-        context.cluster = cluster.model_copy(update={"workers": tuple(without(cluster.workers, masters))})
         return failures_on(hosts, move)
 
 

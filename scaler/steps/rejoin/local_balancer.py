@@ -1,0 +1,41 @@
+"""Stop the local load balancer of a worker that becomes a master: its API server needs the port."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.install.etcd_servers import UNIT as API_SERVER
+from scaler.steps import units
+from scaler.steps.base import FixedDescription, failures_on, without
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+_UNIT = "kube-lb.service"
+
+
+class StopLocalBalancer(FixedDescription):
+    """Ensure that the local load balancer is stopped and disabled."""
+
+    title = "Stop the local load balancer"
+    commits = ""
+    description = ("Stop the local load balancer. The drained node has no API until its own API server runs.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Stop the unit; later steps do not count the hosts among the load balancers."""
+        workers = without(context.cluster.workers, {host.name for host in hosts})
+        context.cluster = context.cluster.model_copy(update={"workers": tuple(workers)})
+        return failures_on(hosts, lambda host: units.stop(context, host, _UNIT))
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Give the port back to the load balancer, and count the host as a worker again."""
+        units.stop(context, host, API_SERVER)
+        units.start(context, host, _UNIT)
+        workers = without(context.cluster.workers, {host.name})
+        context.cluster = context.cluster.model_copy(update={"workers": (*workers, host)})
+
+
+STOP_LOCAL_BALANCER = StopLocalBalancer()
