@@ -73,6 +73,7 @@ _ADD_MASTER = {
     *_DNS,
     "nodes_cordoned",
     *_DRAIN,
+    "local_balancer_stopped",
     *_REJOIN_NODE,
     "balancers_added",
 }

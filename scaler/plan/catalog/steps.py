@@ -141,6 +141,9 @@ STEPS = {
         "validate load balancers",
         {"validates-backends"},
     ),
+    "local_balancer_stopped": StepEntry(
+        "steps.rejoin.local_balancer:STOP_LOCAL_BALANCER", "Prepare", "stop the local load balancer"
+    ),
     "apiserver_rehearsed": StepEntry(
         "steps.control_plane.validate_apiserver:VALIDATE_APISERVER", "Prepare", "test-start the API server"
     ),

@@ -60,6 +60,7 @@ def _runbook(  # noqa: PLR0913 - all but four are named
     balancers: Sequence[str],
     rejoins: Mapping[str, Rejoin],
     workers: Sequence[str],
+    with_balancer: Sequence[str],
 ) -> tuple[StepSpec, ...]:
     """Return the steps for ``hosts``; a host that is not ``new`` already votes in etcd or is a backend."""
 
@@ -71,9 +72,11 @@ def _runbook(  # noqa: PLR0913 - all but four are named
     slow = bool(early or workers)
     return (
         *together(new, "etcd_steady", *only_if(own_etcd and not slow, "etcd_snapshot")),
-        *together(new, "master_staged", "balancers_rehearsed", "apiserver_rehearsed"),
+        *together(new, "master_staged", "balancers_rehearsed"),
         *together(workers, "nodes_cordoned"),
         *(spec for name in workers for spec in together([name], "nodes_drained")),
+        *together(with_balancer, "local_balancer_stopped"),
+        *together(new, "apiserver_rehearsed"),
         # The node stays cordoned until its member votes, so that the host can still be rolled back.
         *(spec for spec in early if not spec.has("uncordons-new-node")),
         *together(new, *only_if(slow and own_etcd, "etcd_steady", "etcd_snapshot")),
@@ -153,7 +156,7 @@ def plan(  # noqa: PLR0913 - all but four are named
     no_nodes = [
         host.name
         for host in changing
-        if add_node.node_state(host, cluster, state) not in joined or host.name in rejoins
+        if host.name in rejoins or add_node.node_state(host, cluster, state) not in joined
     ]
     promoted = [host.name for host in changing if host.name in rejoins and has_worker_node(host, cluster, state)]
     workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
@@ -167,6 +170,7 @@ def plan(  # noqa: PLR0913 - all but four are named
         balancers=balancers,
         rejoins=rejoins,
         workers=promoted,
+        with_balancer=list(rejoins) if cluster.settings.loadbalancer == "local" else (),
     )
     return Plan(
         change="add-master",
