@@ -208,6 +208,8 @@ class Change:
             )
         if self.first_plan and isinstance(plan, Plan):
             plan = plan.with_sources_among({*self.first_plan.named_hosts, *self.first_plan.file_sources.values()})
+            confirmed = {*self.first_plan.named_hosts, *self.first_plan.dns_nodes}
+            plan = plan.model_copy(update={"dns_nodes": tuple(name for name in plan.dns_nodes if name in confirmed)})
         self.must_allow(session, plan)
         plan = plan.model_copy(update={"allow_untested": self.command.allow_untested})
         tracker, committer = self.check_inventory(session, plan)

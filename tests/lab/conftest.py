@@ -21,6 +21,8 @@ from scaler.gateways.kube import WITHOUT_PROXY
 from scaler.gateways.local.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
+from scaler.lab.tools import within
+from tests.lab.judge import is_ready
 from tests.pythons import OLDEST_PYTHON
 
 if TYPE_CHECKING:
@@ -147,11 +149,21 @@ class Cluster:
         if set(names) - there:
             code, envelope = self.add(*sorted(set(names) - there))
             assert code == 0, envelope
+            self.wait_for_dns()
 
     def delete_node(self, name: str) -> None:
         """Delete the Node of an empty host with its DNS pods, which Kubernetes would collect only after a minute."""
         self.kubectl("delete", "node", name)
         self.kubectl("-n", "kube-system", "delete", "pods", f"--field-selector=spec.nodeName={name}", "--force")
+
+    def wait_for_dns(self) -> None:
+        """Wait until no DNS pod starts or terminates, so that a test sees only its own changes."""
+
+        def settled() -> bool:
+            listed = self.kubectl("-n", "kube-system", "get", "pods", "--selector=k8s-app=kube-dns", "-o", "json")
+            return [is_ready(pod) for pod in json.loads(listed)["items"]] == [True, True]
+
+        within(30, settled, every=0.5)
 
     def _has_kubelet(self, name: str) -> bool:
         return self.hosts[name].exec(["test", "-e", "/usr/local/bin/kubelet"], check=False).status == 0
@@ -207,6 +219,7 @@ class Cluster:
                 self.kubectl("-n", "kube-system", "delete", name)
         self.forget_shared_runs()
         self.inventory.write_bytes(self.baseline)
+        self.wait_for_dns()
 
     def forget_shared_runs(self) -> None:
         """Delete the journals in the cluster, so that a test with a new state directory finds no earlier runs."""

@@ -158,7 +158,8 @@ def test_a_pool_without_nodes_has_a_complete_template(driven: Driven) -> None:
     call = driven.call
     assert [(group.id, group.minSize, group.maxSize) for group in call("NodeGroups").nodeGroups] == [("web", 1, 3)]
     template = message("Node", "scaler.kubernetes").FromString(call("NodeGroupTemplateNodeInfo", id="web").nodeBytes)
-    assert (template.status.allocatable["memory"].string, template.metadata.labels["disk"]) == ("1Gi", "ssd")
+    assert (template.status.allocatable["memory"].string, template.metadata.labels["disk"]) == ("156Mi", "ssd")
+    assert template.status.capacity["memory"].string == "1Gi"
     assert call("NodeGroupTargetSize", id="web").targetSize == 0
     assert call("NodeGroupForNode", node=message("ExternalGrpcNode")(name="m1")).nodeGroup.id == ""
     assert not call("NodeGroupGetOptions", id="web").HasField("nodeGroupAutoscalingOptions")

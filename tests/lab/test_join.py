@@ -195,7 +195,7 @@ def test_adding_them_again_changes_nothing(joined: Joined) -> None:
         return len({path for path in cluster.tree(name) if path.startswith("/var/lib/cni/networks/routed/10.")})
 
     cluster, names = joined.cluster, ("n1", "n2", "m1")
-    # CoreDNS came to the master before there was another node.
+    # Only the pods of CoreDNS stay.
     stay = json.loads(cluster.kubectl("get", "pods", "-n", "kube-system", "-o", "json"))["items"]
     wait_until(
         lambda: sum(map(pods, names)) == len(stay), "the kubelets have removed the verification pods", timeout=60

@@ -291,7 +291,7 @@ runc_version: "1.4.5"
 # put it there yourself. It contains a credential.
 # admin_kubeconfig: admin.kubeconfig
 
-# Known SSH host keys. scaler trusts no others. scaler trust writes this file. Hashed names are not supported.
+# Known SSH host keys. scaler trusts no others. scaler trust writes this file.
 # known_hosts: known_hosts
 
 # ---- How hosts are reached: per cluster here, or per host in hosts.yml ------------------------------------------------

@@ -58,8 +58,7 @@ class JoinRecorder:
     def on_event(self, event: Event) -> None:
         """Collect the failures that a host may have caused."""
         for name in self._joining.intersection(event.hosts):
-            # Only the cluster takes part in the registration of a Node.
-            if event.kind == "host-failed" and not has_tag(event.step, "adds-node"):
+            if event.kind == "host-failed" and not has_tag(event.step, "needs-only-api"):
                 self._failed[name] = FailedJoin(address=self._plan.host(name).address, run=event.run, at=event.at)
             # No rollback was tried: the node has joined, and the next run is to finish it.
             if event.kind == "host-left" and not event.step:

@@ -64,6 +64,7 @@ Tag = Literal[
     "awaits-evicted-pods",
     # How the step runs.
     "depends-on-pods",  # Whether a plan has the step depends on where pods run, so it does not count in the digest.
+    "needs-only-api",  # A failure is no fault of the host.
     "runs-hooks",
     "skips-lost-hosts",
     "leaves-no-trace",  # The step follows a complete change, and only the journal shows whether it ran.
@@ -167,7 +168,11 @@ STEPS = {
         completes_join={"masters"},
     ),
     "nodes_registered": StepEntry(
-        "steps.workers.register_nodes:REGISTER_NODES", "Join the node", "register", {"adds-node"}, rights={"join"}
+        "steps.workers.register_nodes:REGISTER_NODES",
+        "Join the node",
+        "register",
+        {"adds-node", "needs-only-api"},
+        rights={"join"},
     ),
     "credentials_issued": StepEntry(
         "steps.workers.issue_credentials:ISSUE_CREDENTIALS", "Join the node", "issue credentials"

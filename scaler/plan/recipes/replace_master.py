@@ -43,6 +43,7 @@ def plan(cluster: Cluster, removal: Plan, addition: Plan | None) -> Plan:
         rejoins=addition.rejoins if addition else {},
         inherited_variables=addition.inherited_variables if addition else {},
         file_sources=addition.file_sources if addition else {},
+        dns_nodes=addition.dns_nodes if addition else (),
         from_master=addition and addition.from_master,
         from_model=addition and addition.from_model,
         entries=(addition and addition.entries) or removal.entries,

@@ -68,10 +68,12 @@ def job(fleet: FakeReboots, action: dict[str, Any], **guards: int) -> JobRecord:
     return service.run(known, "night", fleet.clock, cast("Any", InProcess()), lambda _: None)
 
 
-@pytest.mark.parametrize("fault", ["installation", "smoke tests"])
+@pytest.mark.parametrize("fault", ["installation", "kubelet", "smoke tests"])
 def test_scale_takes_the_next_host_and_reports_the_faulty_one(fleet: FakeReboots, fault: str) -> None:
     if fault == "installation":
         fleet.plane.fakes.playbooks.fails["worker_install.yml", "w4"] = "no space left"
+    elif fault == "kubelet":
+        fleet.plane.kubelets.ready = lambda name, _: name != "w4"
     else:
         fail_on(fleet, "w4")
     code, data = change(*GROW)
