@@ -158,8 +158,9 @@ class Judge:
     def of_dns(self, nodes: Mapping[str, Any]) -> Iterator[str]:
         pods = self.get("pods", "--namespace=kube-system", "--selector=k8s-app=kube-dns").values()
         serving = self.running.intersection(pod["spec"]["nodeName"] for pod in pods if is_ready(pod))
-        schedulable = [name for name in self.running & nodes.keys() if not nodes[name]["spec"].get("unschedulable")]
-        if len(serving) < min(2, len(schedulable)):
+        # CoreDNS tolerates only the taint of masters.
+        accepting = [name for name in self.running & nodes.keys() if taints(nodes[name]) <= ROLES]
+        if len(serving) < min(2, len(accepting)):
             yield f"DNS runs only on {sorted(serving)}"
 
     def of_nodes(self, nodes: Mapping[str, Any]) -> Iterator[str]:
@@ -170,7 +171,7 @@ class Judge:
             # kubeasz has a label of its own, and cordons its masters in place of a taint.
             of_kubeasz = labels.get("kubernetes.io/role") == "master"
             has_role = of_kubeasz or not ROLES.isdisjoint(labels)
-            has_taint = of_kubeasz or any(taint["key"] in ROLES for taint in spec.get("taints", ()))
+            has_taint = of_kubeasz or not ROLES.isdisjoint(taints(node))
             if has_role != (name in masters):
                 yield f"{name} has the wrong role: {labels}"
             if has_taint != (name in masters and not self.variables.get("master_is_worker")):
@@ -232,6 +233,10 @@ def run(argv: list[str], stdin: str = "") -> subprocess.CompletedProcess[str]:
 def is_ready(item: Mapping[str, Any]) -> bool:
     conditions = {each["type"]: each["status"] for each in item["status"].get("conditions", ())}
     return conditions.get("Ready") == "True" and "deletionTimestamp" not in item["metadata"]
+
+
+def taints(node: Mapping[str, Any]) -> set[str]:
+    return {taint["key"] for taint in node["spec"].get("taints", ())}
 
 
 def difference(what: str, found: set[str], listed: set[str]) -> Iterator[str]:
