@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import ForbiddenError
-from scaler.plan.plan import StepSpec
+from scaler.plan.recipes import dns
 from scaler.verify import dns_placement
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from scaler.app.session import Session
     from scaler.model.state import ClusterState
     from scaler.plan.plan import Plan
@@ -25,25 +23,22 @@ def add_to_join(session: Session, plan: Plan) -> Plan:
     # A host that joins may be a node that is drained first.
     if placement is None or len(placement.nodes - set(plan.hosts_of("drains"))) > 1:
         return plan
-    # As early as possible: once the API servers restart, the controllers may pause for half a minute.
-    joined = [at + 1 for at, spec in enumerate(plan.steps) if spec.has("smoke-tests", "uncordons-new-node")]
-    at = max(joined, default=len(plan.steps) - 1)
     if not _may_spread(session, placement):
-        return _insert(plan, "dns_checked", at)
+        return dns.after_join(plan, evicts_on=())
     # Right after init, the pods on the master may not be Ready yet.
-    return _insert(plan, "dns_spread", at, placement.nodes or [master.name for master in session.cluster.masters])
+    return dns.after_join(plan, evicts_on=placement.nodes or [master.name for master in session.cluster.masters])
 
 
 def add_to_maintenance(session: Session, state: ClusterState, plan: Plan) -> Plan:
     """Return ``plan`` with a step that spreads scaler's own CoreDNS again, if a drain leaves it only one node."""
-    returned = [at + 1 for at, spec in enumerate(plan.steps) if spec.has("awaits-evicted-pods")]
-    placement = _read(session) if returned and len(state.nodes) > 1 and _installed_dns(session) else None
+    drained = plan.batches("awaits-evicted-pods")
+    placement = _read(session) if drained and len(state.nodes) > 1 and _installed_dns(session) else None
     if placement is None or not _may_spread(session, placement):
         return plan
     accepting = {*placement.nodes, *placement.free_nodes(state.nodes)}
-    if all(len(accepting.difference(batch)) > 1 for batch in plan.batches("awaits-evicted-pods")):
+    if all(len(accepting.difference(batch)) > 1 for batch in drained):
         return plan
-    return _insert(plan, "dns_spread", max(returned), accepting)
+    return dns.after_drains(plan, evicts_on=accepting)
 
 
 def _installed_dns(session: Session) -> bool:
@@ -59,9 +54,3 @@ def _read(session: Session) -> DnsPlacement | None:
         return dns_placement.read(session.kube)
     except ForbiddenError:
         return None
-
-
-def _insert(plan: Plan, step: str, at: int, evicts_on: Iterable[str] = ()) -> Plan:
-    spec = StepSpec(step=step, hosts=plan.steps[at - 1].hosts)
-    steps = (*plan.steps[:at], spec, *plan.steps[at:])
-    return plan.model_copy(update={"steps": steps, "dns_nodes": tuple(sorted(evicts_on))})

@@ -346,6 +346,7 @@ def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> li
         *_control_plane_changes(part, cluster),
         *_balancer_changes(part, cluster),
         *_node_changes(part, cluster),
+        (plan.dns_nodes if part.batches("evicts-dns") else (), "evict CoreDNS pods one at a time, to spread them"),
         *endpoint_view.changes(part, cluster),
     )
     return [(names, change) for names, change in changes if names]
