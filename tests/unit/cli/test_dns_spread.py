@@ -110,7 +110,7 @@ def test_dns_is_spread_again_after_the_reboot_of_one_of_two_nodes(build: Build) 
 def test_the_status_of_a_managed_cluster_names_dns_on_one_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     managed = Managed(tmp_path, monkeypatch)
     for name in ("a", "b"):
-        managed.kube.add_node(name)
-    FakeCoreDns(managed.kube, "a", "a")
+        managed.cloud.kube.add_node(name)
+    FakeCoreDns(managed.cloud.kube, "a", "a")
     problems = scaler("status", cluster=str(managed.cluster.directory))["data"]["problems"]
     assert [each["next"] for each in problems] == [naming("delete pod coredns-0")]
