@@ -71,6 +71,8 @@ def needs_quotes(value: object) -> str:
 
 def message_of(finding: ErrorDetails) -> str:
     """Return the message of one of pydantic's findings, for the person who wrote the value."""
+    if finding["type"] == "tuple_type":
+        return "must be a list, like [A, B]"
     wants_text = finding["type"] in {"string_type", "path_type"}
     return (wants_text and needs_quotes(finding["input"])) or finding["msg"].removeprefix("Value error, ")
 
