@@ -144,7 +144,8 @@ class Contract:
             lossy.create([document(CONFIG_MAPS, "other", namespace, {"run": "this"})])
         lossy.delete(CONFIG_MAPS, ["a"], namespace=namespace, wait=True)
         assert names(kube.get(CONFIG_MAPS, namespace=namespace, labels="run")) == ["other"]
-        lossy.patch(NODES, node, {"spec": {"taints": [{"key": STARTUP_TAINT, "effect": "NoSchedule"}]}})
+        taints = kube.get(NODES, [node])[0]["spec"].get("taints") or []
+        lossy.patch(NODES, node, {"spec": {"taints": [*taints, {"key": STARTUP_TAINT, "effect": "NoSchedule"}]}})
         lossy.uncordon([node])
         assert STARTUP_TAINT not in str(kube.get(NODES, [node])[0]["spec"])
 

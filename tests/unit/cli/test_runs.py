@@ -183,8 +183,7 @@ def test_a_resumed_run_keeps_allow_even(live: FakeSession) -> None:
     plan = context.plan(NEW).model_copy(update={"allow_even": True})
     seen = []
 
-    def prepare(*_: object, allow_even: bool, progress: object) -> object:
-        del progress
+    def prepare(*_: object, allow_even: bool, **__: object) -> object:
         seen.append(allow_even)
         return plan
 

@@ -103,5 +103,5 @@ def test_a_host_needs_more_memory_than_it_will_reserve(becomes: str, features: t
 
 def test_networkd_is_named_only_where_nothing_restores_the_routes() -> None:
     with_routes = adopted("", f"ExecStart=ip route add {placeholder('peer_cidr')} via {placeholder('peer_ip')}")
-    assert messages("networkd", networkd_deletes_routes=True, **with_routes) == [naming("ManageForeignRoutes=no")]
+    assert messages("networkd", networkd_deletes_routes=True, **with_routes) == [naming("/etc/systemd/networkd.conf.d")]
     assert messages("networkd", **with_routes) == messages("networkd", networkd_deletes_routes=True) == []

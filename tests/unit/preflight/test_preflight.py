@@ -89,6 +89,7 @@ DUAL = cluster(
 )
 TRUSTED = {"name": "trusted", "accepts": True, "sources": ["192.0.2.0/24"]}
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
+    ("memory", {"memory_bytes": 900 << 20, "state": state()}, "has 900Mi of memory"),
     ("disk", space(free=70 << 30, size=500 << 30), "has 14% of its space free"),
     ("disk", space(inodes=10**6, free_inodes=40_000), "has 4% of its inodes free"),
     ("firewall", {"firewall": {"dropping": {"inet site forward": False}}}, "has the policy drop"),
@@ -182,7 +183,7 @@ def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[s
 
 def test_every_check_has_a_fault_that_it_finds() -> None:
     names = [check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks]
-    only_warning = {"running_nodes"}
+    only_warning = {"networkd", "running_nodes"}
     assert sorted(names) == sorted({check for check, _, _ in FAULTS} | only_warning)
 
 
