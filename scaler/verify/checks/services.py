@@ -95,8 +95,10 @@ def _dns_answers(target: CheckTarget) -> str | Absent:
         "done </etc/resolv.conf; name=kubernetes.default.svc.${own:-$domain}; "
         f"end=$(($(date +%s) + {scaled_int(_ANSWER_SECONDS)})); "
         # The nslookup of busybox before 1.29 has no options.
-        'until a=$(nslookup ${name%.}. 2>&1); case $a in *Name:*) exit 0;; esac; [ "$(date +%s)" -ge $end ]; '
-        "do sleep 0.5; done; "
+        "queries=1; until a=$(for q in $queries; do nslookup ${name%.}. 2>&1 & done; wait); "
+        'case $a in *Name:*) exit 0;; esac; [ "$(date +%s)" -ge $end ]; '
+        # Each query reaches one DNS pod, and takes 5 s if that pod's node has just failed.
+        "do queries='1 2 3 4 5 6 7 8'; sleep 0.5; done; "
         f'echo "DNS server$servers does not resolve $name in {limit_text(_ANSWER_SECONDS)}:" '
         '$(echo "$a" | tail -n 1 | sed "s/^[;*]* //"); exit 1'
     )

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import subprocess
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -8,6 +9,9 @@ from scaler.errors import InputError
 from scaler.verify import checks
 from scaler.verify.checks import CheckTarget, ClusterFeatures, Peer, ShellCheck
 from tests.messages import naming
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 OWN, PEER = Peer("n1", "10.244.1.2"), Peer("w1", "10.244.0.2")
 TARGET = CheckTarget(OWN, "10.96.0.99", (PEER,))
@@ -154,3 +158,14 @@ def test_dns_answers_only_if_the_name_is_resolved(answer: str, status: int) -> N
     nslookup = f"nslookup() {{ echo 'Server: 169.254.20.10\nAddress: 169.254.20.10:53\n\n{answer}'; }}\n"
     done = subprocess.run(["sh", "-c", nslookup + line], capture_output=True, text=True, check=False)
     assert (done.returncode, "SERVFAIL" in done.stdout) == (status, bool(status))
+
+
+def test_dns_answers_although_several_queries_in_a_row_go_to_a_lost_dns_pod(tmp_path: Path) -> None:
+    (check,) = checks.shell_checks_for(checks.choose_checks(["dns-answers"]), "node")
+    line = str(check.line(TARGET._replace(facts=ClusterFeatures(dns="kube-dns"))))
+    # The first four queries are lost, and nslookup waits 5 s for an answer.
+    programs = """
+        nslookup() { for query in 1 2 3 4; do mkdir $query && return 1; done; echo Name: kubernetes; }
+        date() { echo >> clock; echo $((5 * $(wc -l < clock))); }
+    """
+    assert subprocess.run(["sh", "-c", programs + line], cwd=tmp_path, capture_output=True, check=False).returncode == 0
