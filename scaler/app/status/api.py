@@ -74,15 +74,16 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
         return
     snapshot.answered_by, snapshot.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
     driver, cni_clients = cni.driver_for(cluster.settings.cni), cni.CniClients(cluster, kube, session.ssh, session.etcd)
-    reads: dict[str, Callable[[], Any]] = {
-        "requests": lambda: csrs(kube),
-        "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
-        "journals": lambda: download(kube, session.clock, cluster.name),
-        "network": lambda: driver.read(cni_clients),
-        "pods": lambda: pod_addresses.read(kube),
-        "etcd list": lambda: driver.etcd_list(cni_clients),
-    }
-    with Threads(1, wait_on_exit=False) as pool:
+    with Threads(2, wait_on_exit=False) as pool:
+        network = pool.submit(catch_error, lambda: driver.read(cni_clients))
+        reads: dict[str, Callable[[], Any]] = {
+            "requests": lambda: csrs(kube),
+            "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
+            "journals": lambda: download(kube, session.clock, cluster.name),
+            "network": network.result,
+            "pods": lambda: _read_pods(kube, cluster.settings, network.result()),
+            "etcd list": lambda: driver.etcd_list(cni_clients),
+        }
         # Thousands of Nodes may take all the time that status has, as long as each page arrives in time.
         listing = pool.submit(catch_error, lambda: nodes(kube))
         read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
@@ -94,26 +95,21 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
     if isinstance(snapshot.system, list) and (placement := dns_placement.find(snapshot.system)):
         snapshot.dns_on_one_node = placement.on_one_node(found)
     pending = {} if isinstance(requests, ScalerError) else waiting(requests, found, hosts)
-    strays = catch_error(lambda: _stray_pods(cluster.settings, read["network"], read["pods"], found))
-    if isinstance(strays, ScalerError):
-        snapshot.pods_error, strays = strays, {}
+    pods = read["pods"]
+    if isinstance(pods, ScalerError):
+        snapshot.pods_error, pods = pods, []
+    strays = pod_addresses.find_strays(pods, found, cluster.settings)
     snapshot.nodes = tuple(
         _node(node, hosts.get(node.name), pending.get(node.name, Waiting()), strays.get(node.name, {}))
         for node in found
     )
 
 
-def _stray_pods(
-    settings: Settings,
-    network: Network | ScalerError,
-    pods: Sequence[pod_addresses.AddressedPod] | ScalerError,
-    found: Sequence[Node],
-) -> dict[str, dict[str, str]]:
+def _read_pods(kube: Kube, settings: Settings, network: Network | ScalerError) -> list[pod_addresses.AddressedPod]:
+    """Return the pods whose addresses must lie in their Node's pod CIDRs; none if the network has its own ranges."""
     if isinstance(network, ScalerError) or not pod_addresses.are_from_node_cidrs(settings, network):
-        return {}
-    if isinstance(pods, ScalerError):
-        raise pods
-    return pod_addresses.find_strays(pods, found, settings)
+        return []
+    return pod_addresses.read(kube)
 
 
 def _ready_version(kube: Kube) -> str:

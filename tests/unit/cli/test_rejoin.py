@@ -105,6 +105,14 @@ def test_status_names_a_pod_outside_the_pod_cidr(plane: WholeCluster, name: str,
     assert run_json(command, name, "--plan")["data"]["plan"]["rejoins"][name]["resets_pod_network"]
 
 
+def test_status_lists_no_pods_of_a_network_with_its_own_ranges(plane: WholeCluster) -> None:
+    settings = plane.settings.model_copy(update={"cni": "none"})
+    plane.context.cluster = plane.context.cluster.model_copy(update={"settings": settings})
+    plane.kube.requests.clear()
+    assert run_json("status")["data"]["nodes"]
+    assert ("list", "Pod") not in [request[:2] for request in plane.kube.requests]
+
+
 @pytest.mark.parametrize(
     ("address", "stray"),
     [("10.244.1.5", False), ("10.244.2.5", True), ("fd00:0:0:1::5", False), ("fd00::5", True), ("10.0.0.5", False)],
