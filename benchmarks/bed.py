@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import os
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -46,6 +47,7 @@ class Bed:
             raise LabError(f"lab {name} has too few workers", hint=f"scaler lab up --name {name} --workers {workers}")
         if not (self.lab.inventory / "admin.kubeconfig").exists():
             self.scaler.change("init")
+        self._leave_dns_in_place()
         self.cluster = read_cluster(str(self.lab.inventory))
         settings = self.cluster.settings
         self.store = Path(settings.binaries)
@@ -53,6 +55,11 @@ class Bed:
         self.kube = Kube.connect(settings.admin_kubeconfig)
         self._standby = self._all_on_standby()
         self._used = set() if create else {host.name for host in self.workers}
+
+    def _leave_dns_in_place(self) -> None:
+        """Keep joins from moving CoreDNS to the workers, where each reset would destroy it."""
+        path = self.lab.inventory / "group_vars" / "all.yml"
+        path.write_text(re.sub(r"(?m)^coredns_image:", r"# \g<0>", path.read_text()))
 
     def _all_on_standby(self) -> bytes:
         """Return the inventory's file as it was before any of the workers was added."""

@@ -26,6 +26,8 @@ def ready(cluster: Cluster) -> set[str]:
 
 
 def test_each_contender_of_the_benchmark_adds_a_worker(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.pristine()
+    variables = cluster.variables.read_text()
     # Not on n2, whose Python is too old for Ansible's own modules in the plain playbook.
     bed = Bed(cluster.where.name, 3)
     try:
@@ -35,4 +37,5 @@ def test_each_contender_of_the_benchmark_adds_a_worker(cluster: Cluster, tmp_pat
         plain(bed, bed.workers[2:], assets.proxy)
         assert ready(cluster) == {"m1", "n1", "n3"}, "the plain playbook"
     finally:
+        cluster.variables.write_text(variables)
         bed.standby()
