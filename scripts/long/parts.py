@@ -10,11 +10,11 @@ if TYPE_CHECKING:
 
 # Files that use the same cluster. Any other file of tests/lab is a part by itself.
 MERGED = {
-    "joining": "admission bundle lost_connection new_address ordinary_hosts peer_without_certificate refusals systems "
-    "transfer two_controllers untested",
+    "joining": "admission bundle like_old_nodes lost_connection new_address node_system ordinary_hosts "
+    "peer_without_certificate refusals systems transfer two_controllers untested",
     "leaving": "drain_starts_pods evicted_workloads host_returned removed_nodes workers_leave workloads",
     "failures": "existing_clusters interrupted unfinished",
-    "automation": "autoscaler certs_job cloud_pools externalgrpc power renewal standby",
+    "automation": "autoscaler certs_job cloud_pools externalgrpc next_spare power renewal standby",
     "inspection": "benchmark many_hosts status verify",
     "second_lab": "cluster_history cronjob lint reboot",
     "masters": "api_clients lost_load_balancer master_faults masters_grow",

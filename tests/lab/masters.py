@@ -113,7 +113,7 @@ class Masters:
         wait_until(self._answers, "the API answers through the load balancer", timeout=60)
         for name in cluster.nodes():
             if name.startswith("m") and name != "m1":
-                cluster.kubectl("delete", "node", name)
+                cluster.delete_node(name)
         # The API server of a host that was reset stays an endpoint until its lease ends.
         wait_until(lambda: len(endpoints(self.cluster)) == 1, "m1 is the only endpoint", timeout=60)
 
@@ -149,6 +149,7 @@ class Masters:
                 code, envelope = self.cluster.change("add-master", *missing, "--allow-even")
                 assert code == 0, envelope
         self.cluster.fresh(*(name for name in self.cluster.hosts if name.startswith("m") and name not in wanted))
+        self.cluster.wait_for_dns()
 
     def _listed(self) -> set[str]:
         text = self.cluster.inventory.read_text()

@@ -77,6 +77,14 @@ def test_one_of_two_new_clones_is_refused(cluster: Foreign) -> None:
     assert follow_the_refusal(cluster, "n3", "n4") == naming("n4", "template", "n3")
 
 
+def test_the_stub_of_resolved_as_name_server_is_refused(cluster: Foreign) -> None:
+    cluster.shell("n4", "echo nameserver 127.0.0.53 > /etc/resolv.conf")
+    code, result = cluster.json("add-node", "n4", "--plan", "--cluster=prod")
+    cluster.shell("n4", ": > /etc/resolv.conf")
+    assert code == 4, result
+    assert result["error"]["message"] == naming("n4", "/etc/resolv.conf", "127.0.0.53")
+
+
 def test_both_join_with_a_model_that_lists_the_key_as_each_nodes_own(cluster: Foreign) -> None:
     index = cluster.home / "prod/layout/worker/index.yml"
     model = yaml.safe_load(index.read_text())

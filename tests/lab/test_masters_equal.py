@@ -189,4 +189,4 @@ def test_every_master_runs_with_the_settings_of_the_inventory(grown: Cluster, na
     assert "--authorization-config=/etc/kubernetes/authorization.yaml" in command
     assert "--authorization-mode" not in command
     configuration = json.loads(grown.kubectl("get", "--raw", f"/api/v1/nodes/{name}/proxy/configz"))
-    assert configuration["kubeletconfig"]["kubeReserved"] == {"memory": "100Mi"}
+    assert configuration["kubeletconfig"]["kubeReserved"] == {"cpu": "500m", "memory": "100Mi"}

@@ -129,7 +129,7 @@ def test_budgets_that_never_allow_the_eviction_are_refused(two: Cluster) -> None
 
 
 def test_a_pod_without_room_is_refused_unless_it_may_stay_pending(two: Cluster) -> None:
-    most = f"{int(two.nodes()['n1']['status']['allocatable']['cpu']) * 600}m"
+    most = f"{int(two.nodes()['n1']['status']['capacity']['cpu']) * 600}m"
     start(two, "n1", deployment("first", cpu=most))
     start(two, "n2", deployment("second", cpu=most))
     assert f"n1: less than {most} cpu is left" in refusal(two)
