@@ -16,6 +16,17 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event
     from scaler.plan.plan import AnyPlan
 
+# The steps of a plain add-node.
+ADD_NODE_STEPS = [
+    "nodes_registered",
+    "credentials_issued",
+    "worker_installed",
+    "kubelet_joined",
+    "join_verified",
+    "nodes_opened",
+    "inventory_written",
+]
+
 
 def undeclared_parts(plan: AnyPlan) -> set[str]:
     """Return the steps and fields of ``plan`` that its entry in the catalog of changes lacks."""

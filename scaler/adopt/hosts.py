@@ -26,13 +26,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
 
-    # Raises an error unless the operator accepts these fingerprints, by host.
     import paramiko
     from pydantic import SecretStr
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.state import Node
 
+    # Raises an error unless the operator accepts these fingerprints, by host.
     Accept = Callable[[Mapping[str, str]], None]
 
 

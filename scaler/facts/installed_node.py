@@ -27,7 +27,7 @@ class InstalledNode(Value):
 
 def read(ssh: Ssh, host: Host) -> InstalledNode:
     """Return what ``host`` has of a node."""
-    return host_script.read(ssh, host, "rejoin.node.read", {}, InstalledNode, failed="its pod network cannot be read")
+    return host_script.read(ssh, host, "node.rejoin.read", {}, InstalledNode, failed="its pod network cannot be read")
 
 
 def has_own_kubelet(ssh: Ssh, host: Host, settings: Settings) -> bool:

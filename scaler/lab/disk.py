@@ -183,9 +183,9 @@ def wait_for_loops(directory: Path) -> None:
 
 def _in_use(directory: Path, what: str) -> LabError:
     found = holders(directory, loops_on(directory))
-    step = (
-        "stop these processes" if found else "no process is seen to hold it: check lsns --type mnt and losetup --list"
-    )
+    step = "stop these processes"
+    if not found:
+        step = "no process is seen to hold it: check lsns --type mnt and losetup --list"
     message = "\n".join([f"{what} after {scaled(_RELEASE_SECONDS):g} s", *found])
     return LabError(message, hint=f"{step}, then run the same command again")
 

@@ -29,9 +29,8 @@ def holders(directory: Path, loops: Collection[str]) -> list[str]:
         # A process may end while it is read.
         with suppress(OSError):
             title = f"process {process.name} ({(process / 'comm').read_text(errors='replace').strip()})"
-            if used := [
-                path for path in _open_paths(process) if path.is_relative_to(directory) or str(path) in devices
-            ]:
+            used = [path for path in _open_paths(process) if path.is_relative_to(directory) or str(path) in devices]
+            if used:
                 users.append(f"{title} uses {used[0]}")
             namespace = (process / "ns/mnt").readlink()
             if namespace in namespaces:

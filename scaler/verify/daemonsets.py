@@ -40,8 +40,17 @@ class SiteDaemonSet(ApiObject):
 
     def selects(self, node: Node) -> bool:
         """Return whether it creates a pod for ``node``, once Kubernetes has removed its own taints."""
+        return self.selects_labels(node) and not self.untolerated_taints(node)
+
+    def selects_labels(self, node: Node) -> bool:
+        """Return whether its node selector and its affinity allow ``node``."""
+        return _selects(self.pod_spec, node)
+
+    def untolerated_taints(self, node: Node) -> list[str]:
+        """Return the keys of the taints that keep its pod off ``node``."""
+        # DaemonSets tolerate a cordon, and a healthy node loses the other taints of Kubernetes.
         taints = [each for each in node.spec.taints if not each.key.startswith("node.kubernetes.io/")]
-        return _selects(self.pod_spec, node) and all(tolerates(self.template, each) for each in taints)
+        return [each.key for each in taints if not tolerates(self.template, each)]
 
     def owns(self, pod: Pod) -> bool:
         """Return whether ``pod`` is one of its pods, and is not being deleted."""

@@ -9,10 +9,9 @@ from scaler.drivers.cni import daemonset
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import ForbiddenError, nodes, resources
 from scaler.gateways.timeouts import limit_text
-from scaler.model.pods import Pod
 from scaler.model.state import STARTUP_TAINT
-from scaler.plan.drain.scheduling import tolerates
 from scaler.verify.checks import NO_DNS, is_ready
+from scaler.verify.daemonsets import SiteDaemonSet
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -116,13 +115,12 @@ def _is_down(cache: JsonObject, new_nodes: int) -> bool:
 
 def _exclusion(cache: JsonObject, node: Node) -> DnsCache | None:
     """Return a state that explains why the cache's DaemonSet creates no pod on ``node``; None if it creates a pod."""
-    pod = Pod.model_validate({"metadata": cache["metadata"], "spec": cache["spec"]["template"]["spec"]})
-    subject, affinity = f"the DNS cache, DaemonSet {pod.key},", pod.spec.affinity.nodes
+    parsed = SiteDaemonSet.model_validate(cache)
+    subject = f"the DNS cache, DaemonSet {parsed.template.key},"
     # Many clusters keep the cache off their masters, like all workloads.
-    if not pod.spec.node_selector.items() <= node.metadata.labels.items() or (affinity and not affinity.selects(node)):
+    if not parsed.selects_labels(node):
         return DnsCache(f"{subject} does not select the node's labels", excused=node.is_master)
-    # Ignore node.kubernetes.io/ taints: DaemonSets tolerate a cordon, and a healthy node loses the other taints.
-    keys = [x.key for x in node.spec.taints if not (tolerates(pod, x) or x.key.startswith("node.kubernetes.io/"))]
+    keys = parsed.untolerated_taints(node)
     excused = node.is_master or keys == [STARTUP_TAINT]
     return DnsCache(f"{subject} does not tolerate the taint {', '.join(keys)}", excused=excused) if keys else None
 

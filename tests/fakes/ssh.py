@@ -143,12 +143,12 @@ class FakeSsh:
                 return machine.restarted()
             case [_, "-", "running.read"]:
                 return machine.runs()
-            case [_, "-", "rejoin.node.read"]:
+            case [_, "-", "node.rejoin.read"]:
                 return machine.installed_node()
-            case [_, "-", "rejoin.node.reset_pod_network"]:
+            case [_, "-", "node.rejoin.reset_pod_network"]:
                 machine.bridge = [cidr for cidr in machine.bridge if cidr in request_of(stdin)["node_cidrs"]]
                 return SshResult(0, '{"restarted": 0}', "")
-            case [_, "-", "rejoin.node.move_kubelet"]:
+            case [_, "-", "node.rejoin.move_kubelet"]:
                 machine.kubelet_server = request_of(stdin)["server"]
                 return SshResult(0, "{}", "")
             case [_, "-", "node.setup.read_running"]:

@@ -86,11 +86,10 @@ def choose(
         a = "an" if to_be.startswith("etcd") else "a"
         # A host that already has the requested role is reported later, after the cluster was inspected.
         if groups and OWN_GROUP[to_be] not in groups and (to_be, groups[0]) != ("load balancer", "masters"):
+            for_worker = f"choose a host on standby, or first: scaler remove-node {host.name}"
             raise InputError(
                 f"{host.name} is one of the {groups[0]} in {cluster.hosts_file}; it cannot become {a} {to_be}",
-                hint=""
-                if groups != ["workers"]
-                else f"choose a host on standby, or first: scaler remove-node {host.name}",
+                hint=for_worker if groups == ["workers"] else "",
             )
         if to_be == "worker" and len(groups) > 1:
             raise InputError(

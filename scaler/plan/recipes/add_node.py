@@ -17,7 +17,7 @@ from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.plan import ExistingNodes, Plan, StepSpec
-from scaler.plan.recipes import hooks, together
+from scaler.plan.recipes import hooks, only_if, together
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping, Sequence
@@ -46,28 +46,16 @@ TEMPLATES = NodeBuild()
 MODEL_STEPS = ("certificates_issued", "entries_added", "model_installed")
 
 
-def node_steps(build: NodeBuild = TEMPLATES, *, network: bool) -> tuple[str, ...]:
-    """Return the steps by which a host becomes a node; ``network`` adds the step of the CNI."""
-    return (
-        "nodes_registered",
-        *build.steps,
-        "kubelet_joined",
-        *(["network_joined"] if network else []),
-        "join_verified",
-        "nodes_opened",
-    )
-
-
 def join_steps(
     names: Sequence[str],
     build: NodeBuild = TEMPLATES,
     *,
-    rejoins: Mapping[str, Rejoin],
     network: bool,
+    rejoins: Mapping[str, Rejoin] = NO_REJOINS,
     verified: Sequence[str] = (),
     to_boot: Container[str] = (),
 ) -> tuple[StepSpec, ...]:
-    """Return ``node_steps`` for the hosts ``names``, with the steps for those that run as nodes already.
+    """Return the steps by which the hosts ``names`` become nodes; ``network`` adds the step of the CNI.
 
     ``verified`` are the hosts of the smoke tests, if other nodes get them too. The hosts in ``to_boot`` were not read,
     and may still have the pod network of an earlier Node.
@@ -76,21 +64,20 @@ def join_steps(
     restarted = [name for name in again if rejoins[name].keeps_files]
     stale = [name for name in names if name in to_boot or (name in again and rejoins[name].resets_pod_network)]
     installed = [name for name in names if name not in restarted]
-    hosts: dict[str, Sequence[str]] = dict.fromkeys((*build.steps, "kubelet_joined"), installed)
-    hosts |= {"entries_added": names, "join_verified": verified or names}
-    specs: list[StepSpec] = []
-    for step in node_steps(build, network=network):
-        if step == "worker_installed":
-            specs += together([name for name in again if rejoins[name].moves_kubelet], "kubelet_moved")
-        if step == "join_verified":
-            specs += together(stale, "pod_network_reset")
-        specs += together(hosts.get(step, names), step)
-        if step == "kubelet_joined":
-            specs += (*together(restarted, "kubelet_restarted"), *together(again, "daemon_pods_deleted"))
-    return tuple(specs)
-
-
-STEPS = (*node_steps(network=False), "inventory_written")
+    moved = [name for name in again if rejoins[name].moves_kubelet]
+    *before_install, install = build.steps
+    return (
+        *together(names, "nodes_registered"),
+        *(spec for step in before_install for spec in together(names if step == "entries_added" else installed, step)),
+        *together(moved, "kubelet_moved"),
+        *together(installed, install, "kubelet_joined"),
+        *together(restarted, "kubelet_restarted"),
+        *together(again, "daemon_pods_deleted"),
+        *together(names, *only_if(network, "network_joined")),
+        *together(stale, "pod_network_reset"),
+        *together(verified or names, "join_verified"),
+        *together(names, "nodes_opened"),
+    )
 
 
 class NodeState(Enum):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_node, only_if
+from scaler.plan.plan import Plan
+from scaler.plan.recipes import add_node, only_if, together
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
@@ -30,21 +30,18 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
             "group and the others in standby, run init, then add them with add-master and add-etcd",
         )
     master, member = (cluster.masters[0].name,), (cluster.etcd[0].name,)
-    runbook = (
-        "pki_made",
-        *only_if(not cluster.own_etcd, "etcd_installed"),
-        "master_installed",
-        "balancers_updated",
-        "api_answers",
-        "cluster_objects",
-        *only_if(cluster.settings.network_manifests, "network_applied"),
-        *add_node.node_steps(network=network),
+    steps = (
+        *together(master, "pki_made"),
+        *together(member, *only_if(not cluster.own_etcd, "etcd_installed")),
+        *together(master, "master_installed", "balancers_updated", "api_answers", "cluster_objects"),
+        *together(master, *only_if(cluster.settings.network_manifests, "network_applied")),
+        *add_node.join_steps(master, network=network),
     )
     return Plan(
         change="init",
         cluster=cluster.name,
         hosts=tuple(cluster.control_plane.values()),
-        steps=tuple(StepSpec(step=name, hosts=member if name == "etcd_installed" else master) for name in runbook),
+        steps=steps,
         warnings=() if cluster.settings.coredns_image else (_NO_DNS,),
         untouched="no other host is contacted",
         on_failure="stop",

@@ -65,7 +65,7 @@ def service_steps(
         *together(restore.rebuilt, "rebuilt_hosts_written"),
         *together(lost, *only_if(moves, "endpoint_moved"), "inventory_pruned", "lost_nodes_deleted"),
         *together(first, *only_if(cluster.settings.cni == "calico" and (lost or from_file), "etcd_clients_updated")),
-        *together(nodes, *add_node.node_steps(network=network)),
+        *add_node.join_steps(nodes, network=network),
         *together(first, "restore_verified"),
         *together(hosts, "restore_finished"),
     )

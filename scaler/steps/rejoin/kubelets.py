@@ -34,7 +34,7 @@ class MoveKubelets(FixedDescription, NoUndo):
         def move(host: Host) -> None:
             request = {"server": f"https://{settings.endpoint_for(host, master=context.is_master(host))}"}
             failed = "the kubelet's kubeconfig cannot be written"
-            host_script.read(context.ssh, host, "rejoin.node.move_kubelet", request, Value, failed=failed)
+            host_script.read(context.ssh, host, "node.rejoin.move_kubelet", request, Value, failed=failed)
 
         return failures_on(hosts, move)
 

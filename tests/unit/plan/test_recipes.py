@@ -9,6 +9,7 @@ from scaler.errors import InputError, PreflightError
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, add_node, init
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, NodeState
+from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
 
@@ -58,7 +59,7 @@ def test_a_foreign_node_that_is_not_ready_is_refused() -> None:
 
 def test_new_hosts_get_every_step_in_one_batch() -> None:
     plan = add_node.plan(cluster(), state(*OLD), [N1, N2])
-    assert [spec.step for spec in plan.steps] == list(add_node.STEPS)
+    assert [spec.step for spec in plan.steps] == ADD_NODE_STEPS
     assert {spec.hosts for spec in plan.steps} == {("n1", "n2")}
     assert plan.on_failure == "isolate"
 

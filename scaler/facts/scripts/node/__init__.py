@@ -1,1 +1,1 @@
-"""Scripts that read a host as a node."""
+"""Scripts for the node on a host: its runtime, its kubelet and its pod network."""

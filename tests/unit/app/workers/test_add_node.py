@@ -6,7 +6,8 @@ import pytest
 
 from scaler.app.workers.add import CheckedPlan, choose, prepare
 from scaler.errors import InputError, IntegrityError, PreflightError, UnreachableError
-from scaler.plan.recipes.add_node import RUN_ANNOTATION, STEPS
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context
 from tests.fakes.session import FakeSession, VerifiedStore, facts, session
 from tests.messages import naming
@@ -81,7 +82,7 @@ def test_a_host_given_twice_is_refused(live: FakeSession) -> None:
 def test_hosts_that_pass_preflight_get_the_whole_plan_and_nothing_is_changed(live: FakeSession) -> None:
     before = set(live.fakes.kube.objects)
     ready = prepared(live, "n1", "n2")
-    assert [step.step for step in ready.plan.steps] == list(STEPS)
+    assert [step.step for step in ready.plan.steps] == ADD_NODE_STEPS
     assert [host.name for host in ready.plan.hosts] == ["n1", "n2"]
     assert ready.refused == {}
     assert set(live.fakes.kube.objects) == before
@@ -185,7 +186,7 @@ def test_a_ready_node_outside_the_inventory_is_added_despite_its_files_and_ports
 
 def test_a_node_that_an_earlier_run_left_is_finished_by_the_whole_plan(live: FakeSession) -> None:
     live.fakes.kube.add_node("n1", annotations={RUN_ANNOTATION: "20260228-120000-1234"}, uuid="uuid-n1")
-    assert [step.step for step in prepared(live, "n1").plan.steps] == list(STEPS)
+    assert [step.step for step in prepared(live, "n1").plan.steps] == ADD_NODE_STEPS
 
 
 def test_a_name_that_another_machine_has_in_the_cluster_is_refused(live: FakeSession) -> None:

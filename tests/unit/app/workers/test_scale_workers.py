@@ -8,7 +8,8 @@ from scaler.app.workers import scale as scale_workers
 from scaler.app.workers.scale import WorkerScaleOptions, prepare
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.gateways.kube import resources
-from scaler.plan.recipes.add_node import RUN_ANNOTATION, STEPS
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, facts, session
@@ -61,7 +62,7 @@ def test_new_workers_are_spread_over_domains_and_get_the_steps_of_add_node(live:
     before = set(live.fakes.kube.objects)
     plan = planned(live, "web", "3")
     assert names(plan) == ["s2"]
-    assert [spec.step for spec in plan.steps] == list(STEPS)
+    assert [spec.step for spec in plan.steps] == ADD_NODE_STEPS
     assert plan.sizing is not None
     assert (plan.sizing.pool, plan.sizing.before, plan.sizing.wanted, plan.sizing.short) == ("web", 2, 3, 0)
     assert set(live.fakes.kube.objects) == before

@@ -86,5 +86,7 @@ def move_kubelet(server: str) -> Json:
         shutil.copy2(path, path + ".new")
         with open(path + ".new", "w", encoding="utf-8") as file:
             file.write(text)
+            file.flush()
+            os.fsync(file.fileno())
         os.replace(path + ".new", path)
     return {}

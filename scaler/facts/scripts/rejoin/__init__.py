@@ -1,1 +1,0 @@
-"""Scripts for hosts that run as nodes before they join."""
