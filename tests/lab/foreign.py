@@ -160,9 +160,11 @@ def changed(before: dict[str, str], after: dict[str, str]) -> dict[str, set[str]
 @contextmanager
 def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) -> Iterator[Foreign]:
     """Start a cluster with the options ``first`` of lab up, add empty hosts by those in ``then``, and adopt it."""
+    changed_options = {each.partition("=")[0] for each in then if "=" in each}
+    kept = [each for each in first if each.partition("=")[0] not in changed_options]
     lab.down(NAME)
     try:
-        for shape in (first, [*first, *then]):
+        for shape in (first, [*kept, *then]):
             run([SCALER, "lab", "up", "--name", NAME, "--layout", layout.value, *shape], timeout=3600)
         found = Foreign(layout, {host.name: host for host in lab.find_hosts(NAME)}, home)
         before = found.files()

@@ -17,7 +17,11 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-USE_NETWORKD = """
+# The lab's hosts have no udev, for which networkd waits unless /sys is read-only.
+USE_NETWORKD = r"""
+mkdir /etc/systemd/system/systemd-networkd.service.d
+printf '[Service]\nReadOnlyPaths=/sys\n' > /etc/systemd/system/systemd-networkd.service.d/no-udev.conf
+systemctl daemon-reload
 cat > /etc/systemd/network/10-host0.network <<END
 [Match]
 Name=host0

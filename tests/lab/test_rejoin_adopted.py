@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
-    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers", "2"], ["--workers", "3"]) as found:
+    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers=3"], []) as found:
         found.put_on_standby("n3")
         # The bridge of this layout leaves masquerading to the site.
         for name in ("m1", "n1", "n2"):
