@@ -101,5 +101,6 @@ def test_a_node_joins_untested_while_a_webhook_waits_for_one(cluster: Cluster) -
         code, envelope = cluster.add("n1")
         assert (code, envelope["error"]["hint"]) == (4, naming("verify_pods.namespace", "--allow-untested"))
         code, envelope = cluster.add("n1", "--allow-untested")
+        assert cluster.kubectl("-n", "kube-system", "get", "deploy/coredns", "-o=jsonpath={..readyReplicas}") == "2"
     assert (code, envelope["data"]["later"]) == (0, {"n1": naming("webhook", "scaler verify n1")}), envelope
     assert cluster.scaler("verify", "n1", "--checks", "join", "--cluster", cluster.where.name).status == 0

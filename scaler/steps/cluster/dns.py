@@ -41,7 +41,8 @@ class SpreadDns(FixedDescription, NoUndo):
             if placement and len(placement.nodes) == 1:
                 known = nodes(context.kube)
                 if problem := _spread(context, placement, known).on_one_node(known):
-                    context.warn(f"{problem.message}; run: {problem.next}")
+                    when = "once the nodes are verified, " if context.untested else ""
+                    context.warn(f"{problem.message}; {when}run: {problem.next}")
         except ScalerError as e:
             context.warn(f"DNS may run on one node: {e.message}; {e.hint or 'see: scaler status'}")
         return {}
@@ -53,6 +54,9 @@ def _spread(context: StepContext, placement: DnsPlacement, known: Sequence[Node]
     The last pod moves too. It is usually on the first master, and while the only master is down, nothing takes its pod
     out of the Service.
     """
+    # Only complete smoke tests show that a replacement can be created, and that other nodes reach it.
+    if context.untested:
+        return placement
     for pod in placement.pods:
         can_spare_one = placement.all_ready and len(placement.pods) > 1
         if pod.node in context.plan.dns_nodes and can_spare_one and placement.free_nodes(known):

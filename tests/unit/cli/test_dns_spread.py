@@ -8,6 +8,7 @@ import pytest
 
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.coredns import FakeCoreDns
+from tests.fakes.kube import Status
 from tests.fakes.managed import Managed
 from tests.fakes.reboots import FakeReboots
 from tests.messages import naming
@@ -66,6 +67,16 @@ def test_the_last_ready_pod_stays_if_the_replacement_does_not_start(build: Build
     dns.broken = {"w1", "w2"}
     assert naming("coredns-0", "describe pods") in change("add-node", "w1", "w2")["warnings"]
     assert dns.nodes == ["m1"]
+
+
+def test_no_pod_is_evicted_after_a_join_without_smoke_tests(build: Build) -> None:
+    kube = build("w1", workers=0).fakes.kube
+    FakeCoreDns(kube, "m1", "m1")
+    webhook = Status(500, "InternalError", 'failed calling webhook "policy.example.com"')
+    kube.refuse = lambda request: webhook if request[:2] == ("create", "Pod") and not request.subresource else None
+    warnings = change("add-node", "w1", "--allow-untested")["warnings"]
+    assert kube.evicted == []
+    assert naming("m1", "delete pod coredns-0") in warnings
 
 
 def test_a_refused_eviction_is_a_warning(build: Build) -> None:
