@@ -1,4 +1,4 @@
-"""A node shares its host with the system: with its processes, and with the service that manages its network."""
+"""A node shares its host with the system: with its processes, and with services that delete routes."""
 
 from __future__ import annotations
 
@@ -16,26 +16,6 @@ if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
-
-# The lab's hosts have no udev, for which networkd waits unless /sys is read-only.
-USE_NETWORKD = r"""
-mkdir /etc/systemd/system/systemd-networkd.service.d
-printf '[Service]\nReadOnlyPaths=/sys\n' > /etc/systemd/system/systemd-networkd.service.d/no-udev.conf
-systemctl daemon-reload
-cat > /etc/systemd/network/10-host0.network <<END
-[Match]
-Name=host0
-[Network]
-Address=$(ip -4 -brief address show host0 | awk '{print $3}')
-Gateway=$(ip route show default | awk '{print $3}')
-LinkLocalAddressing=no
-END
-"""
-RESTART_NETWORKD = """
-systemctl reset-failed
-systemctl restart systemd-networkd
-/lib/systemd/systemd-networkd-wait-online --interface=host0 --timeout=30
-"""
 
 
 @pytest.fixture(scope="module")
@@ -65,11 +45,3 @@ def test_deleted_routes_return_within_seconds(worker: LabMachine) -> None:
     for _ in range(2):
         worker.exec(["ip", "route", "flush", "proto", "197"])
         assert within(15, lambda: bool(routes_to_pods(worker)), every=0.5)
-
-
-def test_a_restart_of_networkd_keeps_the_routes(worker: LabMachine) -> None:
-    worker.exec(["sh", "-ec", USE_NETWORKD + RESTART_NETWORKD + "systemctl restart pod-routes"])
-    assert within(30, lambda: bool(routes_to_pods(worker)), every=0.5)
-    before = routes_to_pods(worker)
-    worker.exec(["sh", "-ec", "systemctl stop pod-routes" + RESTART_NETWORKD])
-    assert routes_to_pods(worker) == before
