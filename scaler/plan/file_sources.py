@@ -23,7 +23,8 @@ def add_to_plan(cluster: Cluster, state: ClusterState | None, plan: Plan) -> Pla
     """
     settings, nodes = cluster.settings, {node.name: node for node in state.nodes} if state else {}
     compared, own = plan.from_model.compared if plan.from_model else "", {host.name for host in plan.hosts}
-    wanted = {_arch(cluster, plan.host(name)) for name in plan.hosts_of("adds-node", "prefetches")}
+    receivers = [name for name in plan.hosts_of("adds-node", "prefetches") if not plan.keeps_files(name)]
+    wanted = {_arch(cluster, plan.host(name)) for name in receivers}
 
     def rank(host: Host) -> tuple[bool, ...]:
         node = nodes.get(host.name)

@@ -306,6 +306,10 @@ class Plan(AnyPlan):
         """Return the names of the plan's hosts and candidates."""
         return {*(host.name for host in self.hosts), *self.candidates}
 
+    def keeps_files(self, name: str) -> bool:
+        """Return whether the host called ``name`` joins again with the files that it has."""
+        return name in self.rejoins and self.rejoins[name].keeps_files
+
     def with_sources_among(self, names: Collection[str]) -> Plan:
         """Return the plan without those of its ``file_sources`` that are not among ``names``."""
         return self.model_copy(update={"file_sources": {a: n for a, n in self.file_sources.items() if n in names}})

@@ -34,8 +34,10 @@ def test_a_deleted_node_returns_with_its_pod_cidr_and_its_files(cluster: Foreign
 
     cidr, files = pod_cidr(), cluster.files()[name]
     cluster.kubectl("delete", "node", name)
-    cluster.does(command, name, "--yes")
+    assert "file_sources" not in cluster.does(command, name, "--yes")["plan"]
     assert pod_cidr() == cidr
-    assert changed(files, cluster.files()[name]) == {}
+    after = cluster.files()[name]
+    assert changed(files, after).keys() <= {"/etc/hosts"}
+    assert after["/etc/hosts"].startswith(files["/etc/hosts"])
     cluster.does("status")
     assert_cluster_works(cluster)

@@ -204,7 +204,7 @@ def _hosts(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
 
 def _transfer(plan: Plan, cluster: Cluster) -> Iterator[str]:
     """Yield which hosts serve binaries and images to others."""
-    new = plan.hosts_of("adds-node", "installs-member", "prefetches")
+    new = [name for name in plan.hosts_of("adds-node", "installs-member", "prefetches") if not plan.keeps_files(name)]
     sources = [*plan.file_sources.values(), *(["each other"] if new[1:] else [])]
     if sources and cluster.settings.peer_transfer:
         port = cluster.settings.peer_transfer_port
