@@ -21,6 +21,19 @@ if TYPE_CHECKING:
 
 SECONDS = 1800
 _UNUSED = ("man", "doc", "locale")
+# Runs a build. When this process is killed, the build and what it mounted end with it.
+ISOLATED = (
+    "setpriv",
+    "--pdeathsig=KILL",
+    "unshare",
+    "--mount",
+    # Otherwise the namespace keeps the disks of other labs mounted, and they cannot be removed during the build.
+    "--propagation=slave",
+    "--pid",
+    "--fork",
+    "--kill-child",
+    "--mount-proc",
+)
 
 
 def bootstrap(rootfs: Path, release: str, packages: Sequence[str], *options: str) -> None:
@@ -30,15 +43,7 @@ def bootstrap(rootfs: Path, release: str, packages: Sequence[str], *options: str
     proxies = [line for line in do(["apt-config", "dump"]).out.splitlines() if line.startswith("Acquire::http")]
     do(
         [
-            # When this process is killed, the build and what it mounted end with it.
-            "setpriv",
-            "--pdeathsig=KILL",
-            "unshare",
-            "--mount",
-            "--pid",
-            "--fork",
-            "--kill-child",
-            "--mount-proc",
+            *ISOLATED,
             "mmdebstrap",
             "--quiet",
             "--mode=root",

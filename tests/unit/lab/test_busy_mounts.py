@@ -5,18 +5,19 @@ from __future__ import annotations
 import os
 import subprocess
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.errors import LabError
-from scaler.lab import disk, tools
+from scaler.lab import base, disk, tools
+from scaler.lab.mounts import read_mounts
 from tests.fakes.clock import FakeClock
 from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
 pytestmark = [pytest.mark.lab, pytest.mark.skipif(os.geteuid() != 0, reason="only root mounts")]
 
@@ -30,10 +31,12 @@ class HastyClock(FakeClock):
 def mounted(tmp_path: Path) -> Iterator[disk.Disk]:
     own = disk.Disk(tmp_path / "a host", size=8 << 20, base=tmp_path)
     own.mount.mkdir(parents=True)
+    disk.share(tmp_path)
     tools.do(["mkfs.ext4", "-q", str(own.image), "8M"])
     tools.do(["mount", "-o", "loop", str(own.image), str(own.mount)])
     yield own
     own.detach()
+    disk.unmount_below(tmp_path)
 
 
 @contextmanager
@@ -65,3 +68,9 @@ def test_a_disk_in_another_mount_namespace_is_reported_with_a_process_there(moun
         mounted.detach()
     assert failure.value.message == naming("still in use")
     assert failure.value.message == naming(f"process {pid} (sh)", elsewhere, "mount namespace")
+
+
+def test_the_build_of_an_image_holds_no_disk(mounted: disk.Disk) -> None:
+    with holding(*base.ISOLATED) as pid:
+        disk.unmount_below(mounted.directory)
+        assert mounted.mount not in dict(read_mounts(Path(f"/proc/{pid}")))
