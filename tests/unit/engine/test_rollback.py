@@ -10,7 +10,7 @@ from scaler import steps
 from scaler.app.control_plane import add as add_master
 from scaler.engine.journal import read_facts
 from scaler.errors import StepError
-from scaler.plan.recipes.add_node import STEPS
+from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 BEFORE = (*REHEARSAL, *MEMBER)
-AFTER = (*SERVICE, *(name for name in STEPS if name != "inventory_written"), *END)
+AFTER = (*SERVICE, *(name for name in ADD_NODE_STEPS if name != "inventory_written"), *END)
 
 
 @pytest.fixture

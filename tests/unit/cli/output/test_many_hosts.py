@@ -16,8 +16,8 @@ from scaler.engine.events import Event
 from scaler.engine.run import Outcome
 from scaler.errors import PreflightError
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes.add_node import STEPS
 from scaler.preflight import Finding, as_text
+from tests.declared_plans import ADD_NODE_STEPS
 from tests.unit.examples import cluster, host
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def plan(report: Report) -> None:
         change="add-node",
         cluster="prod",
         hosts=tuple(host(name, number) for number, name in enumerate(NAMES, 20)),
-        steps=tuple(StepSpec(step=step, hosts=NAMES) for step in STEPS),
+        steps=tuple(StepSpec(step=step, hosts=NAMES) for step in ADD_NODE_STEPS),
         warnings=tuple(f"{name}: {why}" for name, why in REASONS.items()),
     )
     plan_view.show(wanted, cluster(), verbose=report.verbose)
