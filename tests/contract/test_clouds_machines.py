@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.servers.rig import ZONES
 from tests.servers.tke import NATIVE
 
 if TYPE_CHECKING:
@@ -15,12 +16,6 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.cloud
 
-# The three zones of each cloud whose API reports the zone of a machine.
-ZONES = {
-    "aks": ("1", "2", "3"),
-    "eks": ("eu-central-1a", "eu-central-1b", "eu-central-1c"),
-    "gke": ("europe-west3-a", "europe-west3-b", "europe-west3-c"),
-}
 ZONAL = pytest.mark.parametrize("server", sorted(ZONES), indirect=True)
 GKE = pytest.mark.parametrize("server", ["gke"], indirect=True)
 TKE = pytest.mark.parametrize("server", ["tke"], indirect=True)

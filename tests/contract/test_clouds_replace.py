@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.contract.test_clouds_machines import ZONES
+from tests.servers.rig import ZONES
 from tests.servers.tke import NATIVE
 
 if TYPE_CHECKING:

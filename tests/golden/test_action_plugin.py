@@ -16,7 +16,7 @@ from ansible.template import Templar, trust_as_template
 from scaler import assets
 from scaler.gateways.ansible.host_modules import HostModule
 from scaler.gateways.ansible.templates import render
-from tests.golden.test_rendered import OF_THE_CONTROLLER, VALUES
+from tests.golden.templates import OF_THE_CONTROLLER, VALUES
 
 if TYPE_CHECKING:
     from pathlib import Path

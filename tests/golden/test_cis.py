@@ -11,7 +11,7 @@ import yaml
 from scaler import assets
 from scaler.model import profiles
 from scaler.preflight.parity import planned
-from tests.golden.test_rendered import GOLDEN, MINORS, rendered
+from tests.golden.templates import GOLDEN, MINORS, rendered
 
 UNITS = "/etc/systemd/system"
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")

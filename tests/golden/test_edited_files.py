@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.golden.test_bundle_played import play
+from tests.golden.played import play
 
 if TYPE_CHECKING:
     from pathlib import Path

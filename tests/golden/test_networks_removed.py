@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from scaler import assets
-from tests.golden.test_rules_removed import Namespace, namespace
+from tests.golden.namespaces import Namespace, namespace
 from tests.pythons import HOST_PYTHON
 
 __all__ = ("namespace",)

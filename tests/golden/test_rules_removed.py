@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
-import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import assets
-from tests.pythons import HOST_PYTHON
+from tests.golden.namespaces import Namespace, namespace
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from pathlib import Path
+
+__all__ = ["namespace"]
 
 PROGRAMS = ("iptables-legacy", "iptables-nft", "ip6tables-legacy", "ip6tables-nft")
 SERVICE, ENDPOINT = "KUBE-SVC-ERIFXISQEP7F7OF4", "KUBE-SEP-C3I2JVLTQHCEWF7B"
-REMOVE = "import scaler_rules; print(scaler_rules.remove_chains({'f00d'}))"
 
 pytestmark = pytest.mark.skipif(
     os.geteuid() != 0 or not all(shutil.which(program) for program in PROGRAMS),
@@ -90,39 +87,6 @@ SITE = """\
 -A KUBE-SVC-OURS -j DROP
 COMMIT
 """
-
-
-class Namespace:
-    """A network of its own, with nobody in it."""
-
-    def __init__(self, pid: int) -> None:
-        self._enter = ["nsenter", "--net", "--target", str(pid)]
-
-    def run(self, *argv: str, stdin: str = "") -> str:
-        done = subprocess.run([*self._enter, *argv], input=stdin, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
-    def start(self, *argv: str) -> subprocess.Popen[str]:
-        return subprocess.Popen([*self._enter, *argv], stdout=subprocess.PIPE, text=True)
-
-    def rules(self, program: str) -> list[str]:
-        """Return all rules, and the chains that are not the kernel's own."""
-        return [line for line in self.run(f"{program}-save").splitlines() if re.match(r"-A|:\S+ -", line)]
-
-    def remove(self) -> str:
-        where = str(assets.PLAYBOOKS / "module_utils")
-        return self.run("env", f"PYTHONPATH={where}", "PYTHONDONTWRITEBYTECODE=1", HOST_PYTHON, "-c", REMOVE).strip()
-
-
-@pytest.fixture
-def namespace() -> Iterator[Namespace]:
-    sleeper = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo there; exec sleep 600"], stdout=subprocess.PIPE)
-    assert sleeper.stdout is not None
-    assert sleeper.stdout.readline() == b"there\n"
-    yield Namespace(sleeper.pid)
-    sleeper.kill()
-    sleeper.wait()
 
 
 def test_only_kubernetes_chains_and_the_jumps_to_them_go(namespace: Namespace) -> None:

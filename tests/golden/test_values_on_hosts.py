@@ -23,7 +23,7 @@ from scaler.app.inventory.show import without_secrets
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.model.runtime import proxy_url
-from tests.golden.test_rendered import VALUES, rendered
+from tests.golden.templates import VALUES, rendered
 from tests.unit.examples import settings
 
 with_systemd = pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="needs systemd-analyze")

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.lab.tools import wait_until
+from tests.lab.conftest import FRONTED, Cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -204,3 +205,18 @@ def read_until(process: Any, kind: str, step: str) -> None:
         if event.get("kind") == kind and event.get("step") == step:
             return
     raise AssertionError(f"the run ended before {kind} of {step}")
+
+
+def must_have_written(written: Any) -> None:
+    assert not written.figures["failures"], written.figures
+    assert not written.figures["lost"], written.figures
+
+
+def settled(cluster: Cluster) -> None:
+    """Wait until each API server has answered two writes on end: what the fault itself cut off is over."""
+
+    def answered() -> bool:
+        writes = ("kubectl", "--cluster", FRONTED, "--", "annotate", "--overwrite", "namespace", "default")
+        return all(cluster.scaler(*writes, f"settled={number}").status == 0 for number in range(6))
+
+    wait_until(answered, "the API servers write again", timeout=60)

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.lab.layouts import LabLayout
+from tests.lab.adopted import failure, planted
 from tests.lab.foreign import Foreign, adopted, changed
-from tests.lab.test_adopt_faults import failure, planted
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

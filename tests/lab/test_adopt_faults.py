@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import shutil
-from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
+from tests.lab.adopted import failure, planted
 from tests.lab.foreign import Foreign, adopted, changed
 
 if TYPE_CHECKING:
@@ -41,21 +41,6 @@ def inventory(cluster: Foreign, tmp_path: Path) -> Iterator[Path]:
 def edit(path: Path, old: str, new: str) -> None:
     assert old in path.read_text()
     path.write_text(path.read_text().replace(old, new))
-
-
-@contextmanager
-def planted(cluster: Foreign, host: str, fault: str, repair: str) -> Iterator[None]:
-    cluster.shell(host, fault)
-    try:
-        yield
-    finally:
-        cluster.shell(host, repair)
-
-
-def failure(cluster: Foreign, code: int, *argv: str, name: str = "prod") -> str:
-    done = cluster.scaler(*argv, "--cluster", name)
-    assert done.status == code, done.out + done.err
-    return " ".join(f"{done.out} {done.err}".split())
 
 
 def test_a_worker_is_no_place_to_begin(cluster: Foreign) -> None:

@@ -12,9 +12,9 @@ import pytest
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
 from scaler.model.backend_lines import ASIDE
+from tests.lab.adopted import flags, members, other_lines
 from tests.lab.conftest import SCALER
 from tests.lab.foreign import Foreign, adopted, changed
-from tests.lab.test_adopt_masters import flags, members, other_lines
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -12,7 +12,8 @@ import pytest
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
-from tests.lab.foreign import NAME, Files, Foreign, adopted, changed
+from tests.lab.adopted import flags, members, other_lines
+from tests.lab.foreign import NAME, Foreign, adopted
 from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
@@ -27,8 +28,6 @@ FRONTS = {
     LabLayout.hard_way: ["--loadbalancer", "haproxy"],
 }
 LOCAL = {LabLayout.kubeasz: "127.0.0.1:6443", LabLayout.cby: "127.0.0.1:8443"}
-# --etcd-servers, a backend, the route to a node's pods, or its name in /etc/hosts.
-NAMES_MEMBERS = re.compile(r"--etcd-servers=|^\s*server .*:6443|ip route replace|scaler: node( m\d)?$|^[\d.]+ m\d$")
 
 
 @pytest.fixture(scope="module", params=FRONTS)
@@ -51,28 +50,6 @@ def no_write_lost(cluster: Foreign, what: str) -> Iterator[None]:
         yield
     assert (done.figures["failures"], done.figures["lost"]) == ([], []), done.figures
     assert done.figures["written"] > 40 * done.figures["seconds"], done.figures
-
-
-def other_lines(before: Files, after: Files, *changing: str) -> list[tuple[str, str, str]]:
-    """Return the changed lines that name no member, on all hosts but the ``changing`` ones."""
-    return [
-        (host, path, line)
-        for host in (before.keys() & after.keys()) - set(changing)
-        for path, lines in changed(before[host], after[host]).items()
-        for line in lines
-        if not NAMES_MEMBERS.search(line)
-    ]
-
-
-def members(cluster: Foreign) -> tuple[list[str], str]:
-    etcd = cluster.does("status")["etcd"]
-    return sorted(each["name"] for each in etcd["members"] if each["healthy"]), etcd["leader"]
-
-
-def flags(cluster: Foreign, host: str) -> set[str]:
-    """Return the flags of the running control plane and etcd, without those that name hosts."""
-    words = cluster.shell(host, "ps -ww -o args= -C etcd,kube-apiserver,kube-controller,kube-scheduler").split()
-    return {word for word in words if not re.search(r"10\.213\.|^m\d$|\b(new|existing)$", word)}
 
 
 def test_one_master_becomes_three(cluster: Foreign) -> None:

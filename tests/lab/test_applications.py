@@ -17,8 +17,8 @@ from scaler.lab.network import address6
 from scaler.lab.tools import within
 from tests.lab.conftest import create_hosts
 from tests.lab.judge import assert_cluster_works
-from tests.lab.test_dual_stack import PAIRS
-from tests.lab.test_released_runs import extract, start
+from tests.lab.networks import PAIRS
+from tests.lab.releases import extract, start
 from tests.messages import naming
 
 if TYPE_CHECKING:

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import gzip
-import re
-import sys
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler import assets
 from scaler.gateways.local import zstd
-from scaler.gateways.local.process import run
+from tests.lab.by_hand import play, recap
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from tests.lab.conftest import Cluster
 
 pytestmark = pytest.mark.lab
@@ -23,17 +22,6 @@ pytestmark = pytest.mark.lab
 @pytest.fixture(autouse=True)
 def _fresh(cluster: Cluster) -> None:
     cluster.pristine()
-
-
-def play(cluster: Cluster, playbook: Path, *more: str, **environment: str) -> str:
-    ansible = str(Path(sys.executable).with_name("ansible-playbook"))
-    env = {"ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg"), **environment}
-    return run([ansible, "-i", str(cluster.inventory), str(playbook), *more], timeout=120, check=False, env=env).out
-
-
-def recap(output: str, host: str) -> dict[str, int]:
-    line = next(line for line in output.splitlines() if re.match(rf"{host} +: ok=", line))
-    return {name: int(count) for name, count in re.findall(r"(\w+)=(\d+)", line)}
 
 
 def own_playbook(path: Path, task: str) -> Path:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.lab.conftest import keep_labs, running_cluster
+from tests.lab.networks import LEFT, verified
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,15 +26,6 @@ NETWORKS = {
     "flannel": ("--subnets", "2"),
     "flannel-host-gw": ("--subnets", "2"),
 }
-# All that a network makes on a host: in the kernel, and as files.
-LEFT = """
-ip -brief link | cut -d ' ' -f 1 | cut -d @ -f 1 | sort
-ip -4 route show table all
-for kind in legacy nft; do iptables-$kind-save 2>/dev/null | grep ^-A; ip6tables-$kind-save 2>/dev/null | grep ^-A; done
-ipset list -name
-nft list tables | grep -vE ' (filter|nat|mangle|raw)$'
-find /etc /opt /usr/local /run /var/lib /var/log -xdev | grep -E 'cali|flannel|/cni|nodeagent' | sort
-"""
 
 # What a site may have set up: no pod talks unless a policy allows it, and no node borrows addresses of another.
 SITE = """
@@ -60,14 +52,6 @@ def networked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
 
 def left(cluster: Cluster, name: str) -> list[str]:
     return cluster.hosts[name].exec(["sh", "-c", LEFT], check=False).out.splitlines()
-
-
-def verified(cluster: Cluster, *names: str) -> dict[str, str]:
-    """Verify the network of nodes; return the outcome of each check on the last one."""
-    checks = "join,network,dns,policy,services"
-    done = cluster.scaler("verify", *names, "--checks", checks, "--cluster", cluster.where.name, "--output", "json")
-    assert done.status == 0, done.out
-    return {each["check"]: each["outcome"] for each in json.loads(done.out)["data"]["nodes"][-1]["checks"]}
 
 
 def test_a_host_that_left_is_as_it_was_and_joins_again(networked: Cluster) -> None:

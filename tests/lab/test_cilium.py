@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.lab.conftest import keep_labs, running_cluster
-from tests.lab.test_calico_and_flannel import LEFT, verified
+from tests.lab.networks import LEFT, verified
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

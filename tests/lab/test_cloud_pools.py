@@ -15,7 +15,7 @@ from scaler.gateways.kube import Kube, nodes, pods, resources
 from scaler.gateways.parallel import Threads
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import WORKERS
-from tests.lab.test_workloads import budget, deployment
+from tests.lab.workloads import budget, deployment
 from tests.servers.aks import SERVER
 from tests.servers.rig import Rig
 

@@ -9,9 +9,9 @@ import pytest
 
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
+from tests.lab.by_hand import set_variables
 from tests.lab.conftest import NAME, create_hosts, keep_labs
 from tests.lab.masters import ETCDCTL, etcdctl
-from tests.lab.test_masters_equal import set_variables
 from tests.messages import naming
 
 if TYPE_CHECKING:

@@ -11,6 +11,7 @@ from scaler.lab.network import address6
 from scaler.lab.tools import wait_until
 from scaler.model.network import REFLECTOR_LABEL
 from tests.lab.conftest import running_cluster
+from tests.lab.networks import PAIRS, PODS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -19,8 +20,6 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-PODS = "fd00:10:244::/56"
-PAIRS = ("--set", f"pod_cidr=10.244.0.0/16,{PODS}", "--set", "service_cidr=10.96.0.0/16,fd00:10:96::/112")
 SYSCTLS = ["sysctl", "-n", "net.ipv6.conf.all.forwarding", "net.ipv6.conf.host0.accept_ra"]
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.lab import lab
+from tests.lab.by_hand import INGRESS, append, read
 from tests.lab.conftest import NAME, create_cluster, keep_labs
 
 if TYPE_CHECKING:
@@ -19,12 +20,6 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 HAPROXY, KEEPALIVED = "/etc/haproxy/haproxy.cfg", "/etc/keepalived/keepalived.conf"
 ENVIRONMENT, UNIT = "/etc/kubernetes/kube-apiserver.env", "/etc/systemd/system/kube-apiserver.service"
-INGRESS = """
-listen ingress
-    bind :8080
-    mode http
-    http-request return status 200 content-type text/plain string shop
-"""
 GET = "import urllib.request as r; print(r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:8080').read())"
 
 
@@ -43,14 +38,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
     finally:
         lab.down(name)
-
-
-def read(cluster: Cluster, host: str, path: str) -> str:
-    return cluster.hosts[host].exec(["cat", path]).out
-
-
-def append(cluster: Cluster, host: str, path: str, text: str) -> None:
-    cluster.hosts[host].exec(["tee", "-a", path], stdin=text)
 
 
 def serves_the_shop(cluster: Cluster) -> bool:

@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler import assets
+from tests.lab.by_hand import INGRESS, append, play, read, recap
 from tests.lab.conftest import NAME, running_cluster
-from tests.lab.test_bundle import play, recap
-from tests.lab.test_edited_files import INGRESS, append, read
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.lab.tools import wait_until
-from tests.lab.test_workloads import create, create_volume, deployment, manifest, places, template, two
+from tests.lab.workloads import create, create_volume, deployment, manifest, places, template, two
 from tests.messages import naming
 from tests.unit.workloads import HOSTNAME
 

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.gateways.clock import SystemClock, wait_while
 from tests.lab.conftest import Cluster, keep_labs, running_cluster
+from tests.lab.controllers import LEASE_SECONDS, Controller, unlock
 from tests.lab.masters import Masters, differences, endpoints, members
 from tests.lab.writing import SELDOM, Written, writing
 
@@ -45,25 +45,12 @@ CHANGES = {
     "remove-master": ("m3", "--allow-even"),
     "add-master": ("m3",),
 }
-# A new controller waits twice as long before it may take over.
-LEASE_SECONDS = 15
 
 INVERSE = {
     "add-node": ("remove-node", "n1"),
     "remove-master": ("add-master", "m3"),
     "add-master": ("remove-master", "m3", "--allow-even"),
 }
-
-
-class Controller(NamedTuple):
-    """A machine that runs scaler: the cluster with its state directory, and its copy of the inventory."""
-
-    cluster: Cluster
-    inventory: Path
-
-    @property
-    def option(self) -> tuple[str, str]:
-        return "--cluster", str(self.inventory)
 
 
 class Endings(NamedTuple):
@@ -158,16 +145,6 @@ def new_controller(cluster: Cluster) -> Controller:
         variables.write(f"lease_seconds: {LEASE_SECONDS}\n")
     environment = {**cluster.environment, "SCALER_STATE_DIR": str(home / "state")}
     return Controller(replace(cluster, state=home / "state", environment=environment), inventory)
-
-
-def unlock(controller: Controller) -> None:
-    """Release the Lease of a killed run, once it has expired."""
-
-    def refusal() -> str:
-        done = controller.cluster.scaler("unlock", "--i-checked", *controller.option)
-        return done.err if done.status else ""
-
-    assert not wait_while(SystemClock(), refusal, timeout=8 * LEASE_SECONDS, every=2)
 
 
 def unfinished(controller: Controller) -> list[Any]:

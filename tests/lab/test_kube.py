@@ -9,7 +9,7 @@ import pytest
 from scaler.app.session import read_cluster
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.kube import CommandError, Kube, KubeError, NoAnswerError, pods
-from tests.contract.test_kube import Contract, create_pod
+from tests.contract.kube_cases import Contract, create_pod
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

@@ -12,7 +12,7 @@ import pytest
 
 from scaler.app.session import read_cluster
 from tests.lab.judge import assert_cluster_works
-from tests.lab.test_untested import existing
+from tests.lab.workloads import existing
 from tests.messages import naming
 
 if TYPE_CHECKING:

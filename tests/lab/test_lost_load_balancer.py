@@ -11,8 +11,7 @@ import pytest
 
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import FRONTED
-from tests.lab.masters import Masters, equal, holds_vip, voters
-from tests.lab.test_master_faults import must_have_written, settled
+from tests.lab.masters import Masters, equal, holds_vip, must_have_written, settled, voters
 from tests.lab.writing import SELDOM, writing
 from tests.messages import naming
 

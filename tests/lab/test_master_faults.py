@@ -19,7 +19,18 @@ from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
 from tests.lab.conftest import FRONTED, Cluster
-from tests.lab.masters import ETCDCTL, Masters, equal, etcdctl, holds_vip, members, read_until, voters
+from tests.lab.masters import (
+    ETCDCTL,
+    Masters,
+    equal,
+    etcdctl,
+    holds_vip,
+    members,
+    must_have_written,
+    read_until,
+    settled,
+    voters,
+)
 from tests.lab.writing import SELDOM, writing
 
 if TYPE_CHECKING:
@@ -64,11 +75,6 @@ def set_variable(cluster: Cluster, line: str) -> None:
     name = line.partition(":")[0]
     kept_lines = [old for old in cluster.variables.read_text().splitlines() if not old.startswith(f"{name}:")]
     cluster.variables.write_text("\n".join([*kept_lines, line, ""]))
-
-
-def must_have_written(written: Any) -> None:
-    assert not written.figures["failures"], written.figures
-    assert not written.figures["lost"], written.figures
 
 
 def refused(
@@ -119,16 +125,6 @@ def much(cluster: Cluster) -> Iterator[None]:
         yield
     finally:
         etcdctl(cluster, "del", "--prefix", "junk/")
-
-
-def settled(cluster: Cluster) -> None:
-    """Wait until each API server has answered two writes on end: what the fault itself cut off is over."""
-
-    def answered() -> bool:
-        writes = ("kubectl", "--cluster", FRONTED, "--", "annotate", "--overwrite", "namespace", "default")
-        return all(cluster.scaler(*writes, f"settled={number}").status == 0 for number in range(6))
-
-    wait_until(answered, "the API servers write again", timeout=60)
 
 
 @contextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 import yaml
@@ -15,6 +15,7 @@ from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
 from scaler.pki.names import names_in
+from tests.lab.by_hand import set_variables
 from tests.lab.conftest import NAME, create_hosts
 from tests.lab.masters import etcdctl
 
@@ -49,12 +50,6 @@ authorizers:
 """,
 }
 NEW_KEY = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
-
-
-def set_variables(cluster: Cluster, variables: dict[str, Any]) -> None:
-    known = yaml.safe_load(cluster.variables.read_text())
-    known |= {k: {**known.get(k, {}), **v} if isinstance(v, dict) else v for k, v in variables.items()}
-    cluster.variables.write_text(yaml.safe_dump(known))
 
 
 @pytest.fixture(scope="module")

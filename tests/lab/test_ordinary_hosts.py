@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import re
-from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import NAME, WORKERS
-from tests.lab.test_refusals import refusals
+from tests.lab.conftest import NAME
+from tests.lab.new_hosts import _empty, plant, refusals
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from tests.lab.conftest import Cluster
+
+__all__ = ["_empty"]
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -106,21 +105,6 @@ HARMLESS = (
     drop_in("kubelet.service.d/limits.conf", "LimitNOFILE=4096", "EnvironmentFile=-/etc/default/kubelet"),
     "mkdir -p /etc/kubernetes/manifests /var/lib/kubelet/lost+found",
 )
-
-
-@pytest.fixture(autouse=True)
-def _empty(cluster: Cluster) -> Iterator[None]:
-    cluster.pristine()
-    variables = cluster.variables.read_bytes()
-    yield
-    cluster.variables.write_bytes(variables)
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(cluster.reset_host, WORKERS))
-    cluster.pristine()
-
-
-def plant(cluster: Cluster, name: str, *lines: str) -> None:
-    cluster.hosts[name].exec(["sh", "-ec", "\n".join(lines)])
 
 
 @pytest.mark.parametrize("faults", [REPORTED, MORE])

@@ -18,7 +18,7 @@ from scaler.gateways.kube import Kube, resources
 from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.model.machine_pools import POOL_LABEL
-from tests.lab.test_autoscaler import Driven
+from tests.lab.autoscaler import Driven
 from tests.servers import bmc
 
 if TYPE_CHECKING:

@@ -14,6 +14,7 @@ from scaler.app.session import read_cluster
 from scaler.gateways.local.process import ProcessError
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME
+from tests.lab.new_hosts import ALL, _tree, refusals, state_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -23,7 +24,6 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.lab
 
-ALL = ("n1", "n2", "n3", "n4")
 MIB = 1 << 20
 Fault = tuple["Callable[[Cluster, str], object]", str]
 
@@ -158,34 +158,6 @@ ROUNDS: tuple[dict[str, tuple[Fault, ...]], ...] = (
         ),
     },
 )
-
-
-def state_of(cluster: Cluster) -> dict[str, Any]:
-    """Everything a refused change must leave alone."""
-    with ThreadPoolExecutor() as pool:
-        hosts = dict(zip(ALL, pool.map(lambda name: _tree(cluster, name), ALL), strict=True))
-    return {"hosts": hosts, "nodes": sorted(cluster.nodes()), "inventory": cluster.inventory.read_bytes()}
-
-
-def _tree(cluster: Cluster, name: str) -> object:
-    """Hash the host's files from outside, since a host may lack Python."""
-    line = "find /etc /usr/local /var/lib/kubelet /var/lib/scaler -type f -exec sha256sum {} + 2>/dev/null | sort -k2"
-    return cluster.hosts[name].exec(["sh", "-c", line]).out
-
-
-def refusals(cluster: Cluster) -> dict[str, str]:
-    """Add all hosts, hold that it is refused and nothing changed; return what is said of each host that is refused."""
-    before = state_of(cluster)
-    code, envelope = cluster.add(*ALL)
-    assert (code, envelope["error"]["kind"]) == (4, "preflight"), envelope
-    assert "nothing was changed" in envelope["error"]["hint"]
-    assert state_of(cluster) == before
-    found: dict[str, str] = {}
-    for line in envelope["error"]["message"].splitlines():
-        host, refused, reason = line.partition(": refused: ")
-        if refused:
-            found[host] = f"{found.get(host, '')}{reason}\n"
-    return found
 
 
 @pytest.mark.parametrize("faults", [*ROUNDS[:2], pytest.param(ROUNDS[2], marks=pytest.mark.long)])

@@ -16,11 +16,11 @@ import pytest
 
 from scaler.lab import lab
 from scaler.pki import bundles
+from tests.lab.certificates import Site, must_be_renewed
 from tests.lab.conftest import Cluster, create_hosts
-from tests.lab.test_certs import Site, must_be_renewed
-from tests.lab.test_killed import LEASE_SECONDS, Controller, unlock
-from tests.lab.test_reboot import MASTERS, boots, cordoned, count_boots
-from tests.lab.test_released_runs import extract, start, unfinished
+from tests.lab.controllers import LEASE_SECONDS, Controller, unlock
+from tests.lab.reboots import MASTERS, boots, cordoned, count_boots
+from tests.lab.releases import extract, start, unfinished
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

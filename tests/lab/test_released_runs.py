@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
-import subprocess
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler import assets
-from scaler.gateways.local.process import run
 from scaler.lab import lab
+from tests.lab.by_hand import play, recap
 from tests.lab.conftest import Cluster, create_hosts
 from tests.lab.masters import members, read_until, voters
-from tests.lab.test_bundle import play, recap
+from tests.lab.releases import extract, start, unfinished
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -34,14 +31,6 @@ def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     return extract(request.param, tmp_path_factory.mktemp(request.param))
 
 
-def extract(commit: str, directory: Path) -> Path:
-    """Return ``directory`` with the files of ``commit``, from the repository's history."""
-    archive = str(directory / "release.tar")
-    run(["git", "-C", str(Path(__file__).parents[2]), "archive", "--output", archive, commit])
-    run(["tar", "-xf", archive, "-C", str(directory)])
-    return directory
-
-
 @pytest.fixture(scope="module")
 def cluster(release: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     lab.down(NAME)
@@ -55,18 +44,6 @@ def cluster(release: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator
         lab.down(NAME)
 
 
-def start(cluster: Cluster, release: Path, *argv: str) -> subprocess.Popen[str]:
-    """Start a change with the release."""
-    main = "from scaler.cli.main import main; main()"
-    return subprocess.Popen(
-        [sys.executable, "-c", main, *argv, "--cluster", cluster.where.name, "--yes", "--output", "jsonl"],
-        cwd=release,
-        stdout=subprocess.PIPE,
-        text=True,
-        env={**os.environ, **cluster.environment, "PYTHONPATH": str(release)},
-    )
-
-
 def kill_after(step: str, cluster: Cluster, release: Path, *argv: str) -> str:
     """Kill a change of the release when ``step`` is done; return the name of its run."""
     with start(cluster, release, *argv) as process:
@@ -74,11 +51,6 @@ def kill_after(step: str, cluster: Cluster, release: Path, *argv: str) -> str:
         process.send_signal(signal.SIGKILL)
     (name,) = unfinished(cluster)
     return name
-
-
-def unfinished(cluster: Cluster) -> list[str]:
-    output = cluster.scaler("runs", "list", "--unfinished", "--cluster", cluster.where.name, "--output", "json")
-    return [each["run"] for each in json.loads(output.out)["data"]["runs"]]
 
 
 def manifests(cluster: Cluster, host: str) -> list[str]:

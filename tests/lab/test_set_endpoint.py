@@ -21,7 +21,7 @@ from tests.lab.conftest import SCALER, create_hosts, keep_labs
 from tests.lab.endpoints import AGENT, MASTERS, NAME, WITHOUT_BALANCER, WORKERS, MovingCluster, own_cluster
 from tests.lab.judge import assert_cluster_works
 from tests.lab.masters import differences, equal
-from tests.lab.test_released_runs import extract, start
+from tests.lab.releases import extract, start
 from tests.lab.writing import SELDOM, writing
 from tests.messages import naming
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.lab.conftest import NAME
-from tests.lab.test_ordinary_hosts import _empty, plant  # noqa: F401 - a fixture
+from tests.lab.new_hosts import _empty, plant  # noqa: F401 - a fixture
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

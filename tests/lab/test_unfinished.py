@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.lab.tools import wait_until
-from tests.lab.test_reboot import cordoned, is_ready
+from tests.lab.reboots import cordoned, is_ready
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

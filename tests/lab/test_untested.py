@@ -3,30 +3,18 @@
 from __future__ import annotations
 
 import json
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler.app.session import read_cluster
+from tests.lab.workloads import existing
 from tests.messages import naming
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from tests.lab.conftest import Cluster
 
 pytestmark = pytest.mark.lab
-
-
-@contextmanager
-def existing(cluster: Cluster, *objects: dict[str, Any]) -> Iterator[None]:
-    text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-    cluster.kubectl("create", "-f", "-", stdin=text)
-    try:
-        yield
-    finally:
-        cluster.kubectl("delete", "-f", "-", stdin=text)
 
 
 def filler(cluster: Cluster, node: str) -> dict[str, Any]:

@@ -17,8 +17,8 @@ from scaler.model.versions import parts, release
 from tests.lab.conftest import create_hosts
 from tests.lab.judge import assert_cluster_works
 from tests.lab.masters import equal, etcdctl
-from tests.lab.test_reboot import MASTERS, cordoned, is_ready, under_requests
-from tests.lab.test_released_runs import extract, start, unfinished
+from tests.lab.reboots import MASTERS, cordoned, is_ready, under_requests
+from tests.lab.releases import extract, start, unfinished
 from tests.lab.writing import FULL, writing
 from tests.messages import naming
 

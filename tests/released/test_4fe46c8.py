@@ -24,21 +24,23 @@ from scaler.gateways import inventory
 from scaler.model.pools import Permission
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.clock import FakeClock
-from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.kube import FakeKube
 from tests.fakes.kubelets import serving_spec
 from tests.fakes.managed import Managed
-from tests.fakes.reboots import FakeReboots
 from tests.released.conftest import scaler
+from tests.released.journals import assert_read_whole, fleet
 from tests.released.shape import RELEASES, assert_keeps, contains
-from tests.unit.cli import test_kubeconfig
-from tests.unit.cli.test_add_master import opened
-from tests.unit.cloud.replace.test_whole_pool import AUTOSCALED, with_pods
+from tests.unit.cli.commands import opened
+from tests.unit.cli.inventories import inventory as example_inventory
+from tests.unit.cloud.replace.pools import AUTOSCALED, with_pods
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
+    from tests.fakes.reboots import FakeReboots
+
+__all__ = ["fleet"]
 
 RELEASE = RELEASES / "4fe46c8"
 INVENTORY = RELEASE / "inventories" / "bar-days"
@@ -54,16 +56,6 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture(scope="module")
 def cluster() -> Cluster:
     return inventory.read(INVENTORY)
-
-
-@pytest.fixture
-def fleet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeReboots:
-    plane = opened(FakeControlPlane(tmp_path, "w4", workers=3, balancers=1), monkeypatch, tmp_path)
-    plane.fakes.playbooks.programs["prefetch.yml"] = lambda *_: ""
-    plane.machines["w1"].files["/var/lib/scaler/worker.json"] = json.dumps({"claim": {"node": "w1"}})
-    plane.fakes.kube.add_pod("web", "w1", "ReplicaSet/web")
-    plane.fakes.kube.label(["w1"], {"team": "a"})
-    return FakeReboots(plane)
 
 
 @pytest.fixture
@@ -90,12 +82,6 @@ def assert_prints(name: str, *argv: str, cluster: str = "prod", ends: int = 0) -
 def assert_plan_and_result(name: str, command: str, cluster: str = "prod") -> None:
     assert not assert_prints(f"{name}-plan", *command.split(), "--plan", cluster=cluster)["changed"]
     assert assert_prints(name, *command.split(), "--yes", cluster=cluster)["changed"]
-
-
-def assert_read_whole(run: history.Run, journal: bytes) -> None:
-    first, *later = map(json.loads, journal.rstrip(b"\0").splitlines())
-    assert contains(run.must_be_understood().model_dump(mode="json"), first.pop("data"))
-    assert contains([event.model_dump(mode="json") for event in run.events], [first, *later])
 
 
 @pytest.mark.usefixtures("fleet")
@@ -136,7 +122,7 @@ def test_pool_check_prints_all_keys(managed: Managed) -> None:
 
 
 def test_kubeconfig_prints_all_keys(tmp_path: Path) -> None:
-    directory = str(test_kubeconfig.inventory(tmp_path))
+    directory = str(example_inventory(tmp_path))
     assert_prints("kubeconfig", "kubeconfig", cluster=directory)
     assert_prints("kubeconfig-file", "kubeconfig", "--file", str(tmp_path / "config"), cluster=directory)
 

@@ -21,9 +21,9 @@ from tests.fakes.endpoint import MovingCluster
 from tests.fakes.restore import RestorableCluster
 from tests.fakes.upgrades import UpgradingCluster
 from tests.released.conftest import scaler
+from tests.released.journals import assert_read_whole, fleet
 from tests.released.shape import RELEASES, assert_keeps, contains
-from tests.released.test_4fe46c8 import assert_read_whole, fleet
-from tests.unit.cli.test_add_master import opened
+from tests.unit.cli.commands import opened
 
 if TYPE_CHECKING:
     from pathlib import Path

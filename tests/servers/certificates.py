@@ -17,8 +17,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from scaler.gateways.kube import Kube, connection
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, SERVER, Pair, new_key, pem
+from tests.fakes.clock import FakeClock
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -173,3 +175,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_PATCH(self) -> None:
         self.do_GET()
+
+
+def client(server: Presenter, case: Case, proxy: str = "") -> Kube:
+    return Kube(connection.ApiConnection(server.kubeconfig(case, proxy)), FakeClock())

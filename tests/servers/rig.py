@@ -39,6 +39,12 @@ KEPT = {
     "pool show": "cloud-pool-show",
     "scale": "cloud-change",
 }
+# The three zones of each cloud whose API reports the zone of a machine.
+ZONES = {
+    "aks": ("1", "2", "3"),
+    "eks": ("eu-central-1a", "eu-central-1b", "eu-central-1c"),
+    "gke": ("europe-west3-a", "europe-west3-b", "europe-west3-c"),
+}
 
 
 def run_here(argv: list[str]) -> tuple[object, str]:

@@ -26,6 +26,12 @@ SETTINGS: dict[str, Any] = {
     "known_hosts": "/known_hosts",
 }
 MACHINE = "0123456789abcdef0123456789abcdef"
+KUBECONFIG = """\
+current-context: admin
+contexts: [{name: admin, context: {cluster: prod, user: admin}}]
+clusters: [{name: prod, cluster: {server: "https://192.0.2.10:6443", certificate-authority-data: bm8=}}]
+users: [{name: admin, user: {}}]
+"""
 
 
 def settings(**changes: object) -> Settings:
@@ -94,3 +100,8 @@ def facts(**changes: Any) -> HostFacts:
         "links": (Link(name="eth0", mtu=1500, addresses=("192.0.2.31/24",)),),
     }
     return HostFacts(**{**good, **changes})
+
+
+def aliases(first: str, template: str, count: int, times: int = 10) -> str:
+    lines = (f"x_a{n}: &a{n} " + template % ", ".join([f"*a{n - 1}"] * times) for n in range(1, count))
+    return "\n".join([f"x_a0: &a0 {first}", *lines]) + "\n"

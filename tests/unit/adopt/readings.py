@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from scaler.adopt import variables
 from scaler.adopt.model import AdoptionFacts, ClusterReading, HostReading
 from scaler.app.inventory.existing import ApiReading, parse_api
 from scaler.facts.components.collect import ApiServer, SetUp, Unit
@@ -11,6 +12,8 @@ from scaler.facts.components.model import HostProperties
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from scaler.adopt.model import Variable
 
 APISERVER = (
     "/opt/kube/bin/kube-apiserver --etcd-servers=https://10.0.0.1:2379 --service-cluster-ip-range=10.68.0.0/16 "
@@ -90,3 +93,11 @@ def cluster(
     master = host("m1", 1, apiserver, manager, etcd, KUBELET, server=server, **more.get("master", {}))
     worker = host("n1", 2, KUBELET, server=server, **more.get("worker", {}))
     return ClusterReading(api=more.get("api") or api(), masters=(master,), etcd=(master,), workers=(worker,))
+
+
+def found(snapshot: ClusterReading) -> dict[str, Variable]:
+    return {each.name: each for each in variables.discover("prod", snapshot)}
+
+
+def value(snapshot: ClusterReading, name: str) -> Any:
+    return found(snapshot)[name].value

@@ -11,7 +11,7 @@ from scaler.facts.scripts import components
 from scaler.facts.scripts.common import Process
 from scaler.model.state import Node
 from tests.unit.adopt import readings
-from tests.unit.adopt.test_variables import found, value
+from tests.unit.adopt.readings import found, value
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,21 +10,21 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from scaler.adopt import checks, commands, hosts, service
+from scaler.adopt import checks, commands
 from scaler.adopt.workers import Workers
-from scaler.app import session
 from scaler.cli.main import app
 from scaler.drivers import lb
 from scaler.gateways import inventory
-from scaler.gateways.kube import Kube
 from tests.fakes.control_plane import FakeControlPlane
 from tests.messages import naming
 from tests.unit.adopt import readings
-from tests.unit.adopt.guides import CNI_KEY, LB, M1, N3, VIP, Guide, Hosts
+from tests.unit.adopt.commands import CALICO, FLANNEL, KUBEASZ, KUBEASZ_OLD, WORKERS, adopt, scaler, start
+from tests.unit.adopt.guides import CNI_KEY, LB, M1, N3, VIP, Guide
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
+
+__all__ = ["start"]
 
 
 class Row(NamedTuple):
@@ -37,9 +37,6 @@ class Row(NamedTuple):
     joins: bool = True
 
 
-WORKERS, CALICO, FLANNEL = ("n1", "n2"), "calico-node", "kube-flannel-ds"
-KUBEASZ_OLD = Guide("1.22.2", "ipvs", f"{FLANNEL}-amd64", "172.20.0.0/16", "10.68.0.0/16", docker=True)
-KUBEASZ = replace(KUBEASZ_OLD, version="1.30.1", network=CALICO, docker=False, cni_key="key")
 CBY = Guide(
     "1.28.3",
     "ipvs",
@@ -103,36 +100,6 @@ ROWS = {
     "the harder way": Row(HARDER_WAY, BY_HAND, ("external",)),
     "githubixx": Row(GITHUBIXX, ("/ssl/api.pem", "--cluster-signing-key-file"), ("root",), joins=False),
 }
-
-
-@pytest.fixture
-def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[Guide], None]:
-    """Put a guide's cluster in the place of SSH and the API: nothing is contacted."""
-
-    def trust(_: object, tried: dict[str, list[str]], target: Path, __: object) -> Any:
-        target.touch()
-        return {name: addresses[0] for name, addresses in tried.items()}, {}
-
-    def replace_clients(guide: Guide) -> None:
-        ssh, api = Hosts(guide), guide.api()
-        for module in (service, session):
-            monkeypatch.setattr(module, "ParamikoSsh", lambda *_: ssh)
-        monkeypatch.setattr(Kube, "connect", lambda *_, **__: api)
-
-    monkeypatch.setenv("SCALER_INVENTORIES", str(tmp_path))
-    monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr(hosts, "trust", trust)
-    return replace_clients
-
-
-def scaler(*argv: str, exit_code: int = 0) -> Any:
-    done = CliRunner().invoke(app, [*argv, "--output", "json"])
-    assert done.exit_code == exit_code, done.output
-    return json.loads(done.stdout)["error" if exit_code else "data"]
-
-
-def adopt(*options: str, exit_code: int = 0) -> Any:
-    return scaler("adopt", M1, "--name=prod", *options, exit_code=exit_code)
 
 
 def plan_add_node(home: Path, exit_code: int = 0, **variables: str) -> Any:

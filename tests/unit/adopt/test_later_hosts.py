@@ -18,8 +18,8 @@ from scaler.install.masters import Addition
 from scaler.install.reference import binaries
 from scaler.model.inventory import Connection, Host
 from tests.fakes.ssh import request_of
+from tests.unit.adopt.commands import KUBEASZ, adopt, start
 from tests.unit.adopt.guides import M1, N3, Hosts
-from tests.unit.adopt.test_guides import KUBEASZ, adopt, start
 
 if TYPE_CHECKING:
     from pathlib import Path

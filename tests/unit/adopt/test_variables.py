@@ -2,28 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
-
 import pytest
 import trustme
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.adopt import commands, variables
+from scaler.adopt import commands
 from scaler.errors import PreflightError
 from tests.messages import naming
 from tests.unit.adopt import readings
-
-if TYPE_CHECKING:
-    from scaler.adopt.model import ClusterReading, Variable
-
-
-def found(snapshot: ClusterReading) -> dict[str, Variable]:
-    return {each.name: each for each in variables.discover("prod", snapshot)}
-
-
-def value(snapshot: ClusterReading, name: str) -> Any:
-    return found(snapshot)[name].value
+from tests.unit.adopt.readings import found, value
 
 
 def test_the_values_are_those_of_the_running_cluster() -> None:

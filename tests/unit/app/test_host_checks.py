@@ -13,9 +13,10 @@ from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import init
 from tests.fakes.control_plane import FakeControlPlane
 from tests.messages import naming
-from tests.unit.cli.test_add_master import opened, run_json
-from tests.unit.cli.test_remove_master import power_off
-from tests.unit.cli.test_remove_node import invoke_cli, live  # noqa: F401 - a fixture
+from tests.unit.cli.clusters import there
+from tests.unit.cli.commands import run_json
+from tests.unit.cli.masters import power_off
+from tests.unit.cli.workers import invoke_cli, live  # noqa: F401 - a fixture
 from tests.unit.examples import N1, W1, cluster, settings
 
 if TYPE_CHECKING:
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from tests.fakes.session import FakeSession
     from tests.fakes.ssh import FakeSsh
+
+__all__ = ["there"]
 
 MISSING = SshResult(127, "", "sh: 1: exec: python3: not found")
 
@@ -36,12 +39,6 @@ def without_python(ssh: FakeSsh, name: str, version: SshResult = MISSING) -> Non
 
     ssh.machines[name].files["/etc/os-release"] = 'ID="rocky"\nVERSION_ID="8.10"\n'
     ssh.programs.insert(0, program)
-
-
-@pytest.fixture
-def there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
-    (tmp_path / "masters").mkdir()
-    return opened(FakeControlPlane(tmp_path / "masters", "m4", masters=3), monkeypatch, tmp_path)
 
 
 @pytest.mark.parametrize("version", [MISSING, SshResult(0, "", "Python 2.7.5\n")])

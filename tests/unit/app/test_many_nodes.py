@@ -26,7 +26,7 @@ from tests.fakes.leaving import leaving
 from tests.fakes.networks import ObjectsApi, clients, node
 from tests.fakes.session import facts, session
 from tests.unit import calico as manifests
-from tests.unit.drivers.cni.test_cni import flannels
+from tests.unit.drivers.cni.objects import flannels
 from tests.unit.examples import N1, settings
 
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from scaler.model.state import Node
 from tests.fakes import session as sessions
 from tests.fakes.context import hosts
 from tests.fakes.fleet import Fleet
-from tests.golden.test_rendered import rendered
+from tests.golden.templates import rendered
 from tests.messages import naming
 from tests.unit import examples
 

@@ -15,18 +15,12 @@ from scaler.cli.main import app
 from scaler.errors import InputError
 from scaler.gateways.local.files import sha256
 from tests.unit import examples
+from tests.unit.examples import KUBECONFIG
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
-
-KUBECONFIG = """\
-current-context: admin
-contexts: [{name: admin, context: {cluster: prod, user: admin}}]
-clusters: [{name: prod, cluster: {server: "https://192.0.2.10:6443", certificate-authority-data: bm8=}}]
-users: [{name: admin, user: {}}]
-"""
 
 
 @pytest.fixture

@@ -23,8 +23,7 @@ from scaler.verify.objects import verification_namespace
 from tests.fakes import context
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 from tests.fakes.session import FakeSession, session
-from tests.unit.engine.test_resume import KilledError
-from tests.unit.engine.test_rollback import break_step
+from tests.unit.engine.faults import KilledError, break_step
 
 if TYPE_CHECKING:
     from scaler.app.runs.rollback import PreparedRollback

@@ -16,8 +16,7 @@ from scaler.gateways.kube import Kube, nodes
 from tests.fakes.clock import FakeClock
 from tests.fakes.fleet import Fleet
 from tests.fakes.kube import FakeKube
-from tests.unit.autoscaler.test_poller import MARK
-from tests.unit.autoscaler.test_service import node
+from tests.unit.autoscaler.server import MARK, node
 
 if TYPE_CHECKING:
     from pathlib import Path

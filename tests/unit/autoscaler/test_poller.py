@@ -12,6 +12,7 @@ from scaler.gateways.kube import Kube, ObjectChangedError, resources
 from tests.fakes.clock import FakeClock
 from tests.fakes.fleet import Fleet
 from tests.fakes.kube import FakeKube, Request
+from tests.unit.autoscaler.server import MARK
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
-MARK = {"key": "ToBeDeletedByClusterAutoscaler", "value": "1772366400", "effect": "NoSchedule"}
 DEDICATED = {"key": "dedicated", "value": "web", "effect": "NoSchedule"}
 
 

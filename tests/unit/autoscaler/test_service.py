@@ -23,6 +23,7 @@ from scaler.gateways.clock import SystemClock
 from tests.fakes.autoscaler import Client, channel
 from tests.fakes.fleet import Fleet
 from tests.messages import naming
+from tests.unit.autoscaler.server import node
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -60,10 +61,6 @@ class Served:
 def served(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Served:
     monkeypatch.setenv(STATE_VARIABLE, str(tmp_path))
     return Served(Fleet(working=("web-1", "web-2")), tmp_path)
-
-
-def node(name: str, **more: Any) -> Any:
-    return message("ExternalGrpcNode")(**{"name": name, "providerID": f"scaler://prod/{name}", **more})
 
 
 def test_groups_are_the_pools_with_their_bounds(served: Served) -> None:

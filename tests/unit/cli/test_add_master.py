@@ -1,35 +1,14 @@
 from __future__ import annotations
 
-import json
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
-from typer.testing import CliRunner
 
-from scaler.app import session as sessions
-from scaler.cli.main import app
 from tests.fakes.control_plane import FakeControlPlane
+from tests.unit.cli.commands import invoke_cli, opened, run_json
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from pathlib import Path
-
-    from typer.testing import Result
-
-    from scaler.model.inventory import Cluster
-    from tests.fakes.session import FakeSession
-
-
-def opened(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, directory: Path) -> FakeControlPlane:
-    @contextmanager
-    def client(_: Cluster) -> Iterator[FakeSession]:
-        yield plane.session()
-
-    monkeypatch.setenv("SCALER_STATE_DIR", str(directory / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: plane.session().cluster)
-    monkeypatch.setattr(sessions, "opened", client)
-    return plane
 
 
 @pytest.fixture
@@ -40,15 +19,6 @@ def plane(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
 @pytest.fixture
 def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
     return opened(FakeControlPlane(tmp_path, "e2", "e3", etcd=1), monkeypatch, tmp_path)
-
-
-def invoke_cli(*argv: str) -> Result:
-    return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
-
-
-def run_json(*argv: str) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(invoke_cli(*argv, "--output", "json").stdout)
-    return found
 
 
 def test_two_masters_are_added_and_the_membership_is_shown(plane: FakeControlPlane) -> None:

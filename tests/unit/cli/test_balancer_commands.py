@@ -17,9 +17,9 @@ from scaler.plan.recipes import load_balancers
 from scaler.steps.load_balancers.install import install_balancers, undo_install
 from tests.fakes.control_plane import APISERVER, KEEPALIVED, FakeControlPlane
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened
-from tests.unit.cli.test_lost_load_balancer import bring_back, interrupt, lose, nginx, run, served
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, opened
+from tests.unit.cli.load_balancers import bring_back, interrupt, lose, nginx, run, served
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from collections.abc import Callable

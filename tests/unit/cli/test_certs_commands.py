@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from datetime import timedelta
 from itertools import count
 from typing import TYPE_CHECKING, Any
@@ -17,8 +16,9 @@ from tests.certificates import with_end
 from tests.fakes.certificates import CertifiedCluster, certificates_of
 from tests.fakes.kubelets import serving_spec
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, opened
+from tests.unit.cli.renewals import must_be_renewed, renew, run
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -41,27 +41,6 @@ def build(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Build:
         return cluster
 
     return create
-
-
-def run(*argv: str) -> dict[str, Any]:
-    return dict(json.loads(invoke_cli(*argv, "--output", "json").stdout))
-
-
-def renew(*argv: str, code: int = 0) -> dict[str, Any]:
-    result = run("certs", "renew", *argv, "--yes")
-    assert result["exit_code"] == code, result.get("error")
-    return dict(result["data"] or result["error"])
-
-
-def must_be_renewed(cluster: CertifiedCluster, days: int = 360) -> None:
-    assert min(each.not_valid_after_utc for each in cluster.in_use()) > cluster.now + timedelta(days=days)
-    assert cluster.outages == []
-    assert all(len(each.sends_to) == len(cluster.context.cluster.masters) for each in cluster.balancers.values())
-    assert list(cluster.directory.rglob("renewal")) == []
-    # Masters are compared by their files.
-    for name in ("shared.crt", "ca.crt", "etcd-ca.crt"):
-        assert len({content for path, content in cluster.files().items() if path.name == name}) == 1
-    assert run("runs", "list", "--unfinished")["data"]["runs"] == []
 
 
 def test_the_list_has_files_kubeconfigs_and_what_is_served(build: Build) -> None:

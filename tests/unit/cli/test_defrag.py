@@ -15,8 +15,8 @@ from scaler.plan.etcd_versions import needed_to_defragment
 from tests.fakes.control_plane import ETCD, FakeControlPlane
 from tests.fakes.controllers import PowerCutError
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
-from tests.unit.cli.test_untested import NOSPACE
+from tests.unit.cli.admission import NOSPACE
+from tests.unit.cli.commands import invoke_cli, opened, run_json
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -13,7 +13,7 @@ from tests.fakes.managed import Managed
 from tests.fakes.reboots import FakeReboots
 from tests.messages import naming
 from tests.released.conftest import scaler
-from tests.unit.cli.test_add_master import opened, run_json
+from tests.unit.cli.commands import opened, run_json
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -16,9 +16,9 @@ from scaler.steps.endpoint import finish
 from tests.fakes.certificates import certificates_of
 from tests.fakes.endpoint import MovingCluster
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened
-from tests.unit.cli.test_certs_commands import run
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, opened
+from tests.unit.cli.renewals import run
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from collections.abc import Callable

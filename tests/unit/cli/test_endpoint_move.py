@@ -2,66 +2,24 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.kube import kubeconfig
 from scaler.steps.drain.cordon import CORDON_NODES as CORDON
-from tests.fakes.control_plane import APISERVER, FakeControlPlane
+from tests.fakes.control_plane import APISERVER
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
-from tests.unit.cli.test_remove_master import power_off, removed
+from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.unit.cli.endpoints import M1, M2, M3, M4, Site
+from tests.unit.cli.masters import power_off, removed
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from scaler.model.inventory import Cluster
     from tests.fakes.dns import Dns
 
-M1, M2, M3, M4 = (f"10.0.0.{number}:6443" for number in range(1, 5))
 REMOVE = ("remove-master", "m1", "--allow-even")
-
-
-class Site(FakeControlPlane):
-    """A cluster whose ``api_endpoint`` is in a file, and whose API is reached where the kubeconfig says."""
-
-    def __init__(self, directory: Path, **settings: Any) -> None:
-        settings = {"masters": 3, "loadbalancer": "local", "balancers": 0, "api_endpoint": M1, **settings}
-        self.variables = directory / "group_vars" / "all.yml"
-        self.variables.parent.mkdir()
-        self.variables.write_text(f"# Ours.\napi_endpoint: {settings['api_endpoint']}  # was {M1}\n")
-        self.firewalled: set[str] = set()
-        super().__init__(directory, "m4", **settings)
-        self.kubeconfig: Path = self.settings.admin_kubeconfig
-
-    def _read(self) -> Cluster:
-        (endpoint,) = re.findall(r"api_endpoint: (\S+)", self.variables.read_text())
-        return (
-            super()._read().model_copy(update={"settings": self.settings.model_copy(update={"api_endpoint": endpoint})})
-        )
-
-    def _unreached(self, server: str) -> str:
-        server = server or self.servers()[1]
-        if server in self.firewalled:
-            return "i/o timeout"
-        return super()._unreached(
-            "" if server.startswith("10.0.0.100:") else server.replace("first.example", "10.0.0.1")
-        )
-
-    def servers(self) -> tuple[str, str]:
-        return self._read().settings.api_endpoint, kubeconfig.read(self.kubeconfig).server.removeprefix("https://")
-
-    def files(self) -> list[bytes]:
-        return [self.variables.read_bytes(), self.kubeconfig.read_bytes()]
-
-    def use(self, server: str) -> None:
-        self.kubeconfig.write_text(self.kubeconfig.read_text().replace(self.servers()[1], server))
-
-    def lease_is_free(self) -> bool:
-        return not self.fakes.kube.of("Lease")["scaler"]["spec"].get("holderIdentity")
 
 
 @pytest.fixture

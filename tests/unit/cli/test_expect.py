@@ -20,16 +20,17 @@ from scaler.engine.lock import locked
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.managed import Managed
 from tests.messages import naming
-from tests.unit.cli import test_init, test_renewal_plans, test_replace_and_repair
-from tests.unit.cli.test_add_master import invoke_cli, run_json
-from tests.unit.cli.test_replace_and_repair import break_nodes, change, set_versions, workers
-from tests.unit.cli.test_stale_plans import Operator
-from tests.unit.cli.test_usage import COMMANDS
+from tests.unit.cli.clusters import kubeconfig
+from tests.unit.cli.command_tree import COMMANDS
+from tests.unit.cli.commands import Operator, invoke_cli, run_json
+from tests.unit.cli.pools import break_nodes, change, fleet, set_versions, workers
+from tests.unit.cli.renewals import DockerCluster
+from tests.unit.cli.renewals import cluster as certified
 
 if TYPE_CHECKING:
     from tests.fakes.reboots import FakeReboots
 
-fleet, certified, kubeconfig = test_replace_and_repair.fleet, test_renewal_plans.cluster, test_init.kubeconfig
+__all__ = ["certified", "fleet", "kubeconfig"]
 ROOT = Path(__file__).parents[3]
 OTHER = "0" * 16
 CHANGE_ONLY_THIS_MACHINE = {"autoscaler install", "inventory digests", "job install", "job uninstall", "runs prune"}
@@ -171,7 +172,7 @@ def test_the_size_of_a_pool_counts_and_its_pods_do_not(
     assert managed.scaler(*argv, "--expect", reviewed, "--yes")["data"]["changed"]
 
 
-def test_a_renewal_runs_on_a_later_day_but_only_once(certified: test_renewal_plans.DockerCluster) -> None:
+def test_a_renewal_runs_on_a_later_day_but_only_once(certified: DockerCluster) -> None:
     certified.end_in(7)
     reviewed = digest("certs renew --all")
     certified.fakes.clock.sleep(86400)

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from tests.messages import naming
-from tests.unit.cli.test_usage import COMMANDS, help_of
+from tests.unit.cli.command_tree import COMMANDS, help_of
 
 
 @pytest.mark.parametrize(

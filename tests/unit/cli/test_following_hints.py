@@ -19,8 +19,8 @@ from scaler.gateways.ssh import LoginError, SshResult
 from scaler.model.inventory import Connection
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.cli.test_add_master import opened, run_json
-from tests.unit.cli.test_remove_master import power_off
+from tests.unit.cli.commands import opened, run_json
+from tests.unit.cli.masters import power_off
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -7,7 +7,6 @@ import json
 import re
 import shlex
 import shutil
-from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,20 +14,20 @@ import pytest
 import typer
 from hypothesis import given
 from hypothesis import strategies as st
-from typer.core import TyperArgument, TyperGroup
+from typer.core import TyperArgument
 from typer.testing import CliRunner
 
 import scaler
 from scaler.cli.main import app
 from scaler.cli.output import hints
+from tests.unit.cli.command_tree import ROOT, during, parsed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from typer._click import Command, Context
+    from typer._click import Command
 
 SOURCE = Path(scaler.__file__).parent
-ROOT = typer.main.get_group(app)
 # What stands for a field of an f-string: a name, a number and a path alike.
 SAMPLE = "7"
 # Fields that hold more than one value.
@@ -69,28 +68,6 @@ def _part(part: ast.expr) -> str:
         return FIELDS.get(ast.unparse(part.value), SAMPLE)
     assert isinstance(part, ast.Constant)
     return str(part.value)
-
-
-def parsed(words: list[str]) -> Context:
-    """Parse the ``words`` after "scaler" as the program does, and run nothing."""
-    command: Command = ROOT
-    context: Context = typer.Context(ROOT, info_name="scaler")
-    while isinstance(command, TyperGroup):
-        name, child, words = command.resolve_command(context, words or ["(none)"])
-        assert child
-        command = child
-        context = (
-            typer.Context(child, context, name)
-            if isinstance(child, TyperGroup)
-            else child.make_context(name, words, context)
-        )
-    return context
-
-
-@contextmanager
-def during(line: str) -> Iterator[None]:
-    with hints.complete_for(parsed(shlex.split(line))):
-        yield
 
 
 def mistakes(text: str, *, example: bool = False) -> Iterator[str]:

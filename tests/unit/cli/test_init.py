@@ -6,22 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app import init
-from scaler.plan.plan import Plan
-from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
+from tests.unit.cli.clusters import kubeconfig
+from tests.unit.cli.commands import invoke_cli, run_json
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-
-@pytest.fixture
-def kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Return the kubeconfig of a cluster whose init has no step left."""
-    cluster = opened(FakeControlPlane(tmp_path), monkeypatch, tmp_path).session().cluster
-    plan = Plan(change="init", cluster=cluster.name, hosts=cluster.masters, steps=(), without_api=True)
-    monkeypatch.setattr(init, "prepare", lambda *_, **__: plan)
-    return cluster.settings.admin_kubeconfig
+__all__ = ["kubeconfig"]
 
 
 def test_it_ends_with_the_kubeconfig_and_the_next_commands(kubeconfig: Path) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
-from contextlib import contextmanager, nullcontext
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
@@ -13,10 +13,8 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.app import session as sessions
-from scaler.app.workers import add as add_node
 from scaler.cli.main import app
 from scaler.drivers.installer.inventory import Inventory
-from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways import inventory
 from scaler.gateways.kube import resources
@@ -26,98 +24,25 @@ from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
 from scaler.steps.cluster import inventory as inventory_steps
 from scaler.steps.control_plane import restart_api_servers
-from tests.fakes import context
 from tests.fakes.clock import FakeClock
-from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.fleet import Fleet
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
-from tests.fakes.session import session
-from tests.unit.autoscaler.test_worker import Server
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.autoscaler.server import Server
+from tests.unit.cli.commands import invoke_cli
+from tests.unit.cli.installers import KUBEASZ, NEW, Masters, data, file, killed, live, use, with_settings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from typer.testing import Result
-
-    from scaler.engine.events import Event
     from scaler.gateways.local.scaler_process import ChildProcess, Commands
-    from scaler.model.inventory import Cluster
     from tests.fakes.session import FakeSession
 
-NEW = context.hosts("n1", "n2")
+__all__ = ["file", "live"]
+
 N1, N2 = (f"{host.address} k8s_nodename='{host.name}'" for host in NEW)
-KUBEASZ = """\
-[etcd]
-10.0.0.1
-
-# masters
-[kube_master]
-10.0.0.1 k8s_nodename='m1'
-
-[kube_node]
-# rack 1
-10.0.0.2 k8s_nodename='w1' ansible_ssh_pass=hunter2
-
-[harbor]
-#10.0.0.8 NEW_INSTALL=false
-
-[all:vars]
-k8s_nodename=''
-"""
 WITH_N1 = KUBEASZ.replace("hunter2\n", f"hunter2\n{N1}\n")
-
-
-def with_settings(cluster: Cluster, **settings: Any) -> Cluster:
-    return cluster.model_copy(update={"settings": cluster.settings.model_copy(update=settings)})
-
-
-def use(live: FakeSession, installer: str, path: Path | None = None) -> None:
-    live.cluster = with_settings(live.cluster, installer=installer, installer_inventory=path)
-
-
-@pytest.fixture
-def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    fake = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
-    hosts = fake.cluster.hosts()
-
-    @contextmanager
-    def opened(_cluster: Cluster) -> Iterator[FakeSession]:
-        fake.clock.sleep(1)
-        path = fake.cluster.hosts_file
-        before, _, after = path.read_text().partition("standby")
-        workers = tuple(host for name, host in hosts.items() if name != "m1" and name in before)
-        standby = tuple(host for name, host in hosts.items() if name in after)
-        update = {"hosts_digest": inventory.digest(path), "workers": workers, "standby": standby}
-        fake.cluster = fake.cluster.model_copy(update=update)
-        yield fake
-
-    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
-    monkeypatch.setattr(sessions, "opened", opened)
-    use(fake, "kubeasz")
-    return fake
-
-
-@pytest.fixture
-def file(tmp_path: Path) -> Path:
-    path = tmp_path / "kubeasz" / "clusters" / "prod" / "hosts"
-    path.parent.mkdir(parents=True)
-    path.write_text(KUBEASZ)
-    return path
-
-
-def invoke_cli(*argv: str) -> Result:
-    return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
-
-
-def data(*argv: str, exit_code: int = 0) -> dict[str, Any]:
-    result = invoke_cli(*argv, "--output", "json")
-    assert result.exit_code == exit_code, result.output[-2000:]
-    found: dict[str, Any] = json.loads(result.stdout)["data"]
-    return found
 
 
 def lines(found: dict[str, Any]) -> list[tuple[str, str, str]]:
@@ -127,24 +52,6 @@ def lines(found: dict[str, Any]) -> list[tuple[str, str, str]]:
 def before_step(monkeypatch: pytest.MonkeyPatch, step: Any, act: Callable[[], object]) -> None:
     apply = step.apply
     monkeypatch.setattr(step, "apply", lambda *arguments: (act(), apply(*arguments))[1])
-
-
-class KillAfter:
-    """Ends the process when ``step`` is done, as kill -9 does."""
-
-    def __init__(self, step: str) -> None:
-        self._step = step
-
-    def on_event(self, event: Event) -> None:
-        if (event.kind, event.step) == ("step-done", self._step):
-            raise KilledError
-
-
-def killed(live: FakeSession, step: str) -> str:
-    plan = add_node.prepare(live, NEW[:1], keep_going=False, progress=lambda _: None).plan
-    with pytest.raises(KilledError):
-        live.run(plan, [KillAfter(step)])
-    return history.runs("prod")[-1].name
 
 
 @pytest.mark.usefixtures("live")
@@ -361,22 +268,6 @@ def test_in_the_installers_own_file_a_name_that_it_cannot_use_is_reported(
     file.write_text(f"{KUBEASZ}[standby]\n{line}\n")
     run_directly_on(live, monkeypatch, file, standby=NEW[:1])
     assert lines(data("add-node", "n1", "--yes")) == [("delete", "kube_node", line), ("add", "kube_node", N1)]
-
-
-class Masters:
-    """A control plane whose installer has an inventory."""
-
-    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, *new: str, **more: Any) -> None:
-        self.plane = FakeControlPlane(directory, *new, **more)
-        self.settings: dict[str, Any] = {"installer": "kubeasz", "installer_inventory": None}
-        monkeypatch.setenv("SCALER_STATE_DIR", str(directory / "state"))
-        monkeypatch.setattr(sessions, "read_cluster", lambda _: self._session().cluster)
-        monkeypatch.setattr(sessions, "opened", lambda _: nullcontext(self._session()))
-
-    def _session(self) -> FakeSession:
-        fake = self.plane.session()
-        fake.cluster = with_settings(fake.cluster, **self.settings)
-        return fake
 
 
 def master(action: str, number: int) -> list[tuple[str, str, str]]:

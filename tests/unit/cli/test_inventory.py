@@ -9,11 +9,9 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.app.inventory.show import without_secrets
-from scaler.cli.main import app
 from scaler.gateways.kube import Kube
 from scaler.gateways.local import store
 from scaler.gateways.local.releases import OFFLINE
@@ -21,20 +19,16 @@ from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 from tests.messages import naming
 from tests.unit import examples
+from tests.unit.cli.inventories import invoke_cli
 from tests.unit.releases import archive, serve, stand_in
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_httpserver import HTTPServer
-    from typer.testing import Result
 
 ETCD = "/etcd-io/etcd/releases/download/v3.4.23"
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kubelet", "kube-proxy")
-
-
-def invoke_cli(*argv: str) -> Result:
-    return CliRunner().invoke(app, ["inventory", *argv])
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from scaler.gateways import inventory
 from scaler.plan.recipes import add_master, init
 from tests.messages import naming
 from tests.unit import examples
-from tests.unit.cli.test_inventory import invoke_cli
+from tests.unit.cli.inventories import invoke_cli
 
 if TYPE_CHECKING:
     from pathlib import Path

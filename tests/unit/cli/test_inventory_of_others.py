@@ -8,11 +8,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.messages import naming
-from tests.unit.cli.test_inventory import invoke_cli
-from tests.unit.gateways.inventory.test_reading import HOSTS, VARIABLES
+from tests.unit.cli.inventories import invoke_cli, written
+from tests.unit.gateways.inventory.files import HOSTS, VARIABLES
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
 pytestmark = pytest.mark.ansible
@@ -37,13 +36,6 @@ OTHERS = {
         "  vars: {api_endpoint: '{{ first }}', token: s3cret}\n",
     },
 }
-
-
-def written(directory: Path, files: Mapping[str, str]) -> str:
-    for name, content in files.items():
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_text(content)
-    return str(directory)
 
 
 def result(command: str, cluster: str) -> dict[str, Any]:

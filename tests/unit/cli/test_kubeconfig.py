@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-import shutil
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -14,32 +12,12 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from tests.messages import naming
+from tests.unit.cli.inventories import ADMIN, inventory
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from typer.testing import Result
-
-EXAMPLES = Path(__file__).parents[3] / "inventories"
-ADMIN = """\
-current-context: default
-clusters:
-- {name: other, cluster: {server: "https://127.0.0.2:6443"}}
-- {name: default, cluster: {server: "https://127.0.0.1:6443", certificate-authority: ca.crt, tls-server-name: api}}
-users:
-- {name: other, user: {token: secret-of-another-cluster}}
-- {name: admin, user: USER}
-contexts:
-- {name: other, context: {cluster: other, user: other}}
-- {name: default, context: {cluster: default, user: admin, namespace: ops}}
-"""
-BY_FILES = "{client-certificate: admin.crt, client-key: admin.key}"
-
-
-def inventory(tmp_path: Path, example: str = "example-cloud", user: str = BY_FILES) -> Path:
-    place = shutil.copytree(EXAMPLES / example, tmp_path / "prod")
-    (place / "admin.kubeconfig").write_text(ADMIN.replace("USER", user))
-    for name in ("ca.crt", "admin.crt", "admin.key"):
-        (place / name).write_text(f"content of {name}\n")
-    return place
 
 
 def invoke_cli(place: Path, *argv: str) -> Result:

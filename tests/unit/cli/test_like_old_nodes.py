@@ -16,9 +16,9 @@ from scaler.plan.recipes import together
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS
 from tests.fakes.kube import all_well
 from tests.messages import naming
-from tests.unit.cli.test_pod_admission import ADD, VERIFY, Site, site
-from tests.unit.cli.test_replace_and_repair import change, fleet
-from tests.unit.install.reference.test_model_workers import joining
+from tests.unit.cli.admission import ADD, VERIFY, Site, site
+from tests.unit.cli.pools import change, fleet
+from tests.unit.install.reference.new_hosts import joining
 
 if TYPE_CHECKING:
     from pathlib import Path

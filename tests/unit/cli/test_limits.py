@@ -14,10 +14,9 @@ from scaler.gateways.local import text
 from scaler.install.reference import stored
 from scaler.lint.service import inspect_file
 from tests.messages import naming
-from tests.unit.cli.test_inventory import invoke_cli
-from tests.unit.cli.test_inventory_of_others import written
-from tests.unit.gateways.inventory.test_reading import HOSTS, VARIABLES
-from tests.unit.gateways.local.test_safe_yaml import aliases
+from tests.unit.cli.inventories import invoke_cli, written
+from tests.unit.examples import aliases
+from tests.unit.gateways.inventory.files import HOSTS, VARIABLES
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -14,7 +14,7 @@ from scaler.gateways.ssh import SshResult
 from tests.fakes import context
 from tests.fakes.session import Opened, session
 from tests.fakes.ssh import FakeMachine
-from tests.golden.test_rendered import UNITS, VALUES
+from tests.golden.templates import UNITS, VALUES
 from tests.messages import naming
 
 if TYPE_CHECKING:

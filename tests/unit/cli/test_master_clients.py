@@ -14,8 +14,8 @@ from tests.fakes.api_clients import report
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.ssh import request_of
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
-from tests.unit.cli.test_remove_master import power_off
+from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.unit.cli.masters import power_off
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -11,9 +11,9 @@ from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
 from tests.fakes.session import facts
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, run_json
-from tests.unit.cli.test_replace_and_repair import break_nodes, change, fleet, set_versions, workers
-from tests.unit.cli.test_unfinished_runs import InProcess, killed_before, unfinished
+from tests.unit.cli.commands import invoke_cli, run_json
+from tests.unit.cli.pools import break_nodes, change, fleet, set_versions, workers
+from tests.unit.cli.runs import InProcess, killed_before, unfinished
 
 if TYPE_CHECKING:
     from pathlib import Path

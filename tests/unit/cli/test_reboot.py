@@ -10,49 +10,22 @@ import pytest
 from scaler.facts import boot
 from scaler.gateways.ssh import SshResult
 from scaler.steps.host_identity import LEAVING_ANNOTATION
-from tests.fakes.control_plane import APISERVER, KEEPALIVED, FakeControlPlane
+from tests.fakes.control_plane import APISERVER, KEEPALIVED
 from tests.fakes.controllers import Controllers
-from tests.fakes.reboots import FakeReboots
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, run_json
+from tests.unit.cli.reboots import MASTERS, WORKERS, Fleet, fleet_of, kill_at, unfinished
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
-    Fleet = Callable[..., FakeReboots]
+    from tests.fakes.reboots import FakeReboots
 
-WORKERS, MASTERS = ["w1", "w2", "w3"], ["m1", "m2", "m3"]
-
-
-@pytest.fixture
-def fleet_of(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Fleet:
-    def build(**shape: Any) -> FakeReboots:
-        plane = FakeControlPlane(tmp_path, **{"workers": 3, "balancers": 1, **shape})
-        return FakeReboots(opened(plane, monkeypatch, tmp_path))
-
-    return build
+__all__ = ["fleet_of"]
 
 
 def reboot(*argv: str) -> dict[str, Any]:
     return run_json("reboot", *argv, "--yes")
-
-
-def unfinished() -> list[Any]:
-    return list(run_json("runs", "list", "--unfinished")["data"]["runs"])
-
-
-def kill_at(fleet: FakeReboots, moment: str, *argv: str) -> None:
-    def kill(event: str) -> None:
-        if event == moment:
-            raise KilledError
-
-    fleet.heard = kill
-    with pytest.raises(KilledError):
-        invoke_cli("reboot", *argv, "--yes")
-    fleet.heard = lambda _: None
-    fleet.clock.sleep(1)
 
 
 def assert_unharmed(fleet: FakeReboots) -> None:

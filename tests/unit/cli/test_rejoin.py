@@ -10,7 +10,7 @@ import pytest
 from scaler.gateways.kube import resources
 from scaler.model.rejoin import is_stray
 from tests.fakes.whole_cluster import WholeCluster
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
+from tests.unit.cli.commands import invoke_cli, opened, run_json
 
 if TYPE_CHECKING:
     from pathlib import Path

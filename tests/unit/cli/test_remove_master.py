@@ -10,7 +10,8 @@ from scaler.plan.quorum import quorum
 from scaler.steps.etcd.snapshot import SnapshotSaved
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd, FakeMember
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
+from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.unit.cli.masters import power_off, removed
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -19,18 +20,6 @@ if TYPE_CHECKING:
     from scaler.model.etcd import Member
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
-
-
-def power_off(plane: FakeControlPlane, *names: str) -> None:
-    """Power hosts off."""
-    for name in names:
-        machine = plane.machines[name]
-        plane.fakes.ssh.machines[name].unreachable = True
-        machine.units.clear()
-        plane.etcd.stop(machine.host.address)
-        plane._endpoints()
-        if name in plane.fakes.kube.of("Node"):
-            plane.fakes.kube.objects["Node", "", name]["status"]["conditions"][0]["status"] = "False"
 
 
 @pytest.fixture
@@ -47,13 +36,6 @@ def balancing_masters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeCo
 @pytest.fixture
 def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
     return opened(FakeControlPlane(tmp_path, masters=2, etcd=3), monkeypatch, tmp_path)
-
-
-def removed(*argv: str) -> dict[str, Any]:
-    result = run_json(*argv, "--yes")
-    assert result["exit_code"] == 0, result
-    found: dict[str, Any] = result["data"]
-    return found
 
 
 @pytest.mark.parametrize(

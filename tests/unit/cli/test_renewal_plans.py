@@ -4,37 +4,15 @@ from __future__ import annotations
 
 import shlex
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.fakes.certificates import CertifiedCluster, certificates_of
+from tests.fakes.certificates import certificates_of
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened
-from tests.unit.cli.test_certs_commands import must_be_renewed, renew, run
+from tests.unit.cli.commands import invoke_cli
+from tests.unit.cli.renewals import DockerCluster, cluster, must_be_renewed, renew, run
 
-if TYPE_CHECKING:
-    from pathlib import Path
-
-
-class DockerCluster(CertifiedCluster):
-    """Docker depends on the services in ``required``, each with its host."""
-
-    required: tuple[tuple[str, str], ...] = ()
-    of_network: tuple[str, ...] = ()
-
-    def _read_host(self, host: str, records: str) -> dict[str, Any]:
-        found = super()._read_host(host, records)
-        for name in (name for on, name in self.required if on == host):
-            found["services"][name]["runtimes"] = ["docker.service"]
-        return {**found, "of_network": self.of_network}
-
-
-@pytest.fixture
-def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DockerCluster:
-    cluster = DockerCluster(tmp_path, masters=3, balancers=1, workers=3)
-    opened(cluster, monkeypatch, tmp_path)
-    return cluster
+__all__ = ["cluster"]
 
 
 def test_a_rollback_restarts_a_worker_that_has_loaded_its_new_certificates(cluster: DockerCluster) -> None:

@@ -2,70 +2,21 @@
 
 from __future__ import annotations
 
-import json
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.app.reboot.repair import SKIP_ANNOTATION, limit
-from scaler.drivers import power
-from scaler.errors import UnreachableError
-from scaler.model.power import Power
-from tests.fakes.control_plane import FakeControlPlane
-from tests.fakes.reboots import FakeReboots
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, run_json
+from tests.unit.cli.pools import break_nodes, change, fleet, hang, set_versions, workers
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
-    from scaler.model.inventory import Host
-
-BMC = Power(power="command", power_command=("bmc",))
-# w1 to w3 are workers, the others are on standby.
-PLACES = {"w1": ("web", "a"), "w2": ("web", "a"), "w3": ("web", "c"), "w4": ("web", "b"), "w5": ("db", "a")}
-PLACES |= {"w6": ("web", "a"), "w7": ("web", "a")}
+    from tests.fakes.reboots import FakeReboots
 
 
-class Pools(FakeControlPlane):
-    @staticmethod
-    def host(name: str) -> Host:
-        pool, domain = PLACES.get(name, (None, None))
-        own = {"pool": pool, "failure_domain": domain, "power": BMC if name == "w2" else None}
-        return FakeControlPlane.host(name).model_copy(update=own)
-
-
-@pytest.fixture
-def fleet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeReboots:
-    plane = Pools(tmp_path, "w4", "w5", "w6", "w7", workers=3, balancers=1, pools={"web": {}, "db": {}})
-    fleet = FakeReboots(opened(plane, monkeypatch, tmp_path))
-    plane.fakes.playbooks.programs["prefetch.yml"] = lambda *_: ""
-    for name in ("w1", "w2", "w3"):
-        plane.machines[name].files["/var/lib/scaler/worker.json"] = json.dumps({"claim": {"node": name}})
-
-    def bmc(_: object, host: Host, request: str, _seconds: float) -> str:
-        if "BMC" in fleet.results:
-            raise UnreachableError("its BMC does not answer")
-        if request == "off":
-            fleet.off.add(host.name)
-        if request == "on":
-            fleet.off.discard(host.name)
-            fleet.reboot(host.name)
-        return "off" if host.name in fleet.off else "on"
-
-    monkeypatch.setattr(power, "_request", bmc)
-    return fleet
-
-
-def change(*argv: str) -> tuple[int, dict[str, Any]]:
-    ended = run_json(*argv, "--yes")
-    return ended["exit_code"], {**ended["data"], **ended.get("error", {})}
-
-
-def workers(fleet: FakeReboots) -> set[str]:
-    assert set(fleet.plane.groups()["workers"]) == fleet.kube.of("Node").keys() - {"m1"}
-    return set(fleet.plane.groups()["workers"])
+__all__ = ["fleet"]
 
 
 def test_a_host_of_the_same_pool_and_domain_joins_first_and_gets_labels_and_taints(fleet: FakeReboots) -> None:
@@ -140,11 +91,6 @@ def test_a_wrong_replacement_is_refused(fleet: FakeReboots, argv: tuple[str, ...
     assert (change("replace-node", *argv)[0], workers(fleet)) == (3, {"w1", "w2", "w3"})
 
 
-def set_versions(fleet: FakeReboots, **versions: str) -> None:
-    for name, version in versions.items():
-        fleet.kube.of("Node")[name]["status"]["nodeInfo"]["kubeletVersion"] = version
-
-
 def test_outdated_workers_are_replaced_one_after_the_other_and_newer_ones_stay(fleet: FakeReboots) -> None:
     set_versions(fleet, w1="v1.19.9", w2="v1.20.1+k3", w3="v1.20.10")
     plan = run_json("replace-node", "--outdated", "--plan")["data"]["plan"]
@@ -165,12 +111,6 @@ def test_outdated_refuses_a_kubelet_that_is_newer_than_the_api_servers(fleet: Fa
     fleet.kube.kubernetes = "1.19.9"
     code, data = change("replace-node", "--outdated")
     assert (code, data["message"]) == (4, naming("1.20.2", "1.19.9"))
-
-
-def break_nodes(fleet: FakeReboots, *names: str, seconds: int = 601) -> None:
-    for name in names:
-        fleet.set_ready(name, "Unknown")
-    fleet.clock.sleep(seconds)
 
 
 def test_a_worker_is_rebooted_once_it_has_been_not_ready_for_long_enough(fleet: FakeReboots) -> None:
@@ -245,14 +185,6 @@ def test_an_unreachable_host_without_a_bmc_is_reported_and_others_are_repaired(f
     assert (code, data["rebooted"], data["message"]) == (2, ["w3"], naming("scaler replace-node w1 --dead"))
     assert (workers(fleet), fleet.kube.of("Pod")["db-0"]["spec"]["nodeName"]) == ({"w1", "w2", "w3"}, "w1")
     assert (change("replace-node", "w1", "--dead")[0], workers(fleet)) == (0, {"w2", "w3", "w6"})
-
-
-def hang(fleet: FakeReboots, name: str) -> None:
-    """Let the host run, and not answer."""
-    fleet.reboot(name)
-    fleet.stuck.add(name)
-    fleet.log.clear()
-    break_nodes(fleet, name)
 
 
 def test_an_unreachable_host_is_power_cycled_and_replaced_only_once_it_is_off(fleet: FakeReboots) -> None:

@@ -20,12 +20,11 @@ from scaler.steps.power.standby import POWER_ON_HOSTS
 from scaler.steps.reboot.hosts import FENCE_HOSTS, WAIT_FOR_BOOT
 from scaler.steps.workers.register_nodes import REGISTER_NODES
 from tests.messages import naming
-from tests.unit.app.workers import test_power
-from tests.unit.cli import test_replace_and_repair
-from tests.unit.cli.test_add_master import invoke_cli, run_json
-from tests.unit.cli.test_replace_and_repair import break_nodes, change, hang, set_versions, workers
-from tests.unit.engine.test_resume import KilledError
-from tests.unit.jobs.test_runner import STATUS, success
+from tests.unit.app.workers.powered import Site, scaler, site
+from tests.unit.cli.commands import invoke_cli, run_json
+from tests.unit.cli.pools import PLACES, break_nodes, change, fleet, hang, set_versions, workers
+from tests.unit.engine.faults import KilledError, before
+from tests.unit.jobs.results import STATUS, success
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -34,20 +33,8 @@ if TYPE_CHECKING:
     from scaler.jobs.history import JobRecord
     from tests.fakes.reboots import FakeReboots
 
-fleet, site = test_replace_and_repair.fleet, test_power.site
+__all__ = ["fleet", "site"]
 REPAIR = {"do": "repair", "max_unhealthy": 3, "boot_timeout": "2m"}
-
-
-def before(monkeypatch: pytest.MonkeyPatch, step: Any, event: Callable[[], object]) -> None:
-    """Let ``event`` happen just before ``step`` is first applied."""
-    apply, events = step.apply, [event]
-
-    def late(*arguments: object) -> object:
-        if events:
-            events.pop()()
-        return apply(*arguments)
-
-    monkeypatch.setattr(step, "apply", late)
 
 
 def kill() -> None:
@@ -93,7 +80,7 @@ def test_a_host_that_suits_only_after_the_plan_does_not_join(
 ) -> None:
     fleet.sick.add("w3")
     break_nodes(fleet, "w3")
-    before(monkeypatch, WAIT_FOR_BOOT, lambda: monkeypatch.setitem(test_replace_and_repair.PLACES, "w4", ("web", "c")))
+    before(monkeypatch, WAIT_FOR_BOOT, lambda: monkeypatch.setitem(PLACES, "w4", ("web", "c")))
     assert (change("repair")[0], workers(fleet)) == (4, {"w1", "w2", "w3"})
     fleet.clock.sleep(900)
     assert change("repair")[1]["added"] == ["w4"]
@@ -114,12 +101,12 @@ def test_outdated_names_the_hosts_that_join_later(fleet: FakeReboots) -> None:
     assert naming("w6", "w7", "join") in lines, "\n".join(lines)
 
 
-def test_scale_takes_only_the_substitutes_that_it_named(site: test_power.Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_scale_takes_only_the_substitutes_that_it_named(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.servers["s1"].boots = False
     site.change("s2", power_password="wrong")
-    planned = test_power.scaler("scale --workers +1 --plan")[1]["plan"]
+    planned = scaler("scale --workers +1 --plan")[1]["plan"]
     before(monkeypatch, POWER_ON_HOSTS, lambda: site.servers["s2"].switch(on=True))
-    code, data = test_power.scaler("scale --workers +1 --yes")
+    code, data = scaler("scale --workers +1 --yes")
     assert (code, data["added"], planned.get("candidates")) == (0, ["s3"], {"s3": ["join"]})
 
 

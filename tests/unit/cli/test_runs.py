@@ -1,70 +1,27 @@
 from __future__ import annotations
 
-import json
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
-from typer.testing import CliRunner
 
-from scaler.app import session as sessions
 from scaler.app.control_plane import add as add_master
 from scaler.app.workers import add as add_node
-from scaler.cli.main import app
 from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways import inventory
 from scaler.plan.catalog.changes import HOST_CHANGES
 from tests.fakes import context
-from tests.fakes.session import FakeSession, session
 from tests.messages import naming
-from tests.unit.engine.test_resume import KilledError, Killer
+from tests.unit.cli.commands import invoke_cli
+from tests.unit.cli.runs import NEW, envelope_of, killed, live
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from pathlib import Path
 
-    from typer.testing import Result
-
     from scaler.engine.events import Event
-    from scaler.engine.history import Run
-    from scaler.model.inventory import Cluster
+    from tests.fakes.session import FakeSession
 
-NEW = context.hosts("n1", "n2")
-
-
-@pytest.fixture
-def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    fake = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
-
-    @contextmanager
-    def client(_: Cluster) -> Iterator[FakeSession]:
-        fake.clock.sleep(1)
-        fake.read_inventory()
-        yield fake
-
-    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
-    monkeypatch.setattr(sessions, "opened", client)
-    return fake
-
-
-def killed(live: FakeSession, number: int, *names: str) -> Run:
-    live.clock.sleep(1)
-    chosen = [each for each in NEW if each.name in names]
-    plan = add_node.prepare(live, chosen, keep_going=False, progress=lambda _: None).plan
-    with pytest.raises(KilledError):
-        live.run(plan, [Killer("step-intent", number)])
-    return history.runs("prod")[-1]
-
-
-def invoke_cli(*argv: str) -> Result:
-    return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
-
-
-def envelope_of(*argv: str) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(invoke_cli(*argv, "--output", "json").stdout)
-    return found
+__all__ = ["live"]
 
 
 def is_open(live: FakeSession, name: str) -> bool:

@@ -21,7 +21,7 @@ from scaler.engine.journal import Journal, runs_dir
 from scaler.errors import InputError
 from scaler.plan.plan import StepSpec
 from tests.messages import naming
-from tests.unit.engine.test_history import done, ended, intent, plan
+from tests.unit.engine.journals import done, ended, intent, plan
 
 if TYPE_CHECKING:
     from collections.abc import Callable

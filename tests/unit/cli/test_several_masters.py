@@ -8,8 +8,8 @@ import pytest
 
 from scaler.gateways.etcd import EtcdError
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -14,15 +14,13 @@ from scaler.cli import run_change
 from scaler.cli.main import app
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
-from scaler.engine.lease import Lease
 from scaler.model.clouds import MANAGED, CloudCluster
-from scaler.model.holder import Holder
 from tests.fakes import context
-from tests.fakes.clock import BEGIN
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, Opened, session
-from tests.unit.cli.test_runs import killed
+from tests.unit.cli.commands import Operator
+from tests.unit.cli.runs import killed
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,23 +34,6 @@ if TYPE_CHECKING:
 
 AGAIN = "another run changed the cluster meanwhile: planning again"
 NEW = context.hosts("n1", "n2")
-
-
-class Operator:
-    """Says yes to each plan; ``meanwhile`` is what another controller does before the first answer."""
-
-    def __init__(self, live: FakeSession, meanwhile: Callable[[], object]) -> None:
-        self.answers = 0
-        self._live, self._meanwhile = live, meanwhile
-
-    def confirm(self, *_: object, **__: object) -> None:
-        self.answers += 1
-        if self.answers == 1:
-            holder = Holder(user="ops", host="ctl2", pid=7, since=BEGIN, doing="add-node", run="theirs")
-            lease = Lease(self._live.kube, self._live.clock, "prod", holder, 60)
-            lease.take(lambda _: False)
-            self._meanwhile()
-            lease.release()
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from scaler import steps
 from scaler.engine import history
 from scaler.gateways.kube import nodes
 from scaler.model.node_marks import marks_of
-from tests.unit.cli.test_add_master import invoke_cli, opened
-from tests.unit.cli.test_replace_and_repair import Pools, change
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, opened
+from tests.unit.cli.pools import Pools, change
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from pathlib import Path

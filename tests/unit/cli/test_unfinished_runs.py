@@ -10,15 +10,10 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 import trustme
 import yaml
-from typer.testing import CliRunner
 
-from scaler.cli.main import app
 from scaler.cli.output import jobs_view
-from scaler.engine import history
-from scaler.engine.run import Engine
 from scaler.gateways import pins
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.local.scaler_process import CommandResult, envelope
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from scaler.steps.host_identity import LEAVING_ANNOTATION
@@ -26,12 +21,11 @@ from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.reboots import FakeReboots
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
-from tests.unit.cli.test_replace_and_repair import change, fleet
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.unit.cli.pools import change, fleet
+from tests.unit.cli.runs import InProcess, killed_before, unfinished
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
     from scaler.jobs.history import JobRecord
@@ -39,37 +33,10 @@ if TYPE_CHECKING:
 __all__ = ["fleet"]
 
 
-class InProcess:
-    def run(self, argv: Sequence[str], **_: Any) -> CommandResult:
-        result = CliRunner().invoke(app, argv, env={"SCALER_JOB": "night"}, catch_exceptions=False)
-        return CommandResult(result.exit_code, envelope(result.stdout))
-
-
 def job(plane: FakeControlPlane, do: str, **action: Any) -> JobRecord:
     jobs = Jobs.model_validate({"jobs": {"night": {"schedule": "daily", "action": {"do": do, **action}}}})
     known = service.ClusterJobs("prod", plane.directory, jobs, inventory=plane.session().cluster)
     return service.run(known, "night", plane.fakes.clock, cast("Any", InProcess()), lambda _: None)
-
-
-def unfinished() -> list[str]:
-    return [each["run"] for each in run_json("runs", "list", "--unfinished")["data"]["runs"]]
-
-
-def killed_before(step: str, *argv: str, job: str = "", cluster: str = "prod") -> str:
-    apply = Engine._apply
-
-    def kill(engine: Engine, spec: Any, hosts: Any) -> Any:
-        if spec.step == step:
-            engine._context.clock.sleep(1)
-            raise KilledError
-        return apply(engine, spec, hosts)
-
-    with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(Engine, "_apply", kill)
-        patched.setenv("SCALER_JOB", job)
-        with pytest.raises(KilledError):
-            CliRunner().invoke(app, [*argv, "--yes", "--cluster", cluster])
-    return history.runs("prod")[-1].name
 
 
 def follow(hint: str) -> dict[str, Any]:

@@ -40,7 +40,7 @@ from tests.fakes.reboots import BOOT_SECONDS, KUBELET_SECONDS
 from tests.fakes.scheduler import CPUS, FakeScheduler
 from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster
-from tests.unit.cli.test_add_master import opened
+from tests.unit.cli.commands import opened
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

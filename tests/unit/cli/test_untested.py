@@ -13,8 +13,8 @@ from scaler.gateways.kube import Kube, NoAnswerError
 from tests.fakes.controllers import Controllers, before
 from tests.fakes.kube import Status, all_well
 from tests.messages import naming
-from tests.unit.cli.test_pod_admission import ADD, REMOVE, VERIFY, Site, site
-from tests.unit.cli.test_replace_and_repair import change, fleet
+from tests.unit.cli.admission import ADD, NOSPACE, REMOVE, VERIFY, Site, site
+from tests.unit.cli.pools import change, fleet
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -26,7 +26,6 @@ __all__ = ["fleet", "site"]
 
 OPTION = "--allow-untested"
 WEBHOOK = Status(500, "InternalError", 'failed calling webhook "x.io"')
-NOSPACE = Status(500, "", "etcdserver: mvcc: database space exceeded")
 QUOTA = Status(403, "Forbidden", "exceeded quota: small")
 INTERNAL = Status(500, "InternalError", "the KMS plugin does not answer")
 LATER = naming("did not run", "scaler verify n3 --cluster prod")

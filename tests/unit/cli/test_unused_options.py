@@ -12,9 +12,9 @@ from typer.testing import CliRunner
 from scaler.cli.main import app
 from scaler.jobs import actions, argv
 from tests.fakes.managed import Managed
-from tests.unit.cli.test_add_master import opened
-from tests.unit.cli.test_replace_and_repair import Pools
-from tests.unit.cli.test_usage import COMMANDS
+from tests.unit.cli.command_tree import COMMANDS
+from tests.unit.cli.commands import opened
+from tests.unit.cli.pools import Pools
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -3,35 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 import pytest
-import typer.main
 from typer.testing import CliRunner
 
 from scaler import assets
 from scaler.cli.main import app
 from scaler.cli.usage import SECTIONS
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from typer._click import Command
-
-
-def walk(command: Command, path: str = "") -> Iterator[tuple[str, Command]]:
-    yield path, command
-    for name, child in getattr(command, "commands", {}).items():
-        yield from walk(child, f"{path} {name}".strip())
-
-
-COMMANDS = dict(walk(typer.main.get_group(app)))
-
-
-def help_of(path: str, columns: int = 80) -> str:
-    done = CliRunner().invoke(app, [*path.split(), "--help"], prog_name="scaler", terminal_width=columns)
-    assert done.exit_code == 0
-    return done.stdout
+from tests.unit.cli.command_tree import COMMANDS, help_of
 
 
 @pytest.mark.parametrize("path", COMMANDS)

@@ -10,19 +10,17 @@ import pytest
 from scaler.model.node_marks import Marks
 from scaler.steps.workers import kept_marks
 from tests.messages import naming
-from tests.unit.cli import test_replace_and_repair
-from tests.unit.cli.test_add_master import invoke_cli
-from tests.unit.cli.test_reboot import fleet_of, kill_at
-from tests.unit.cli.test_replace_and_repair import change
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.cli.commands import invoke_cli
+from tests.unit.cli.pools import change, fleet
+from tests.unit.cli.reboots import fleet_of, kill_at
+from tests.unit.engine.faults import KilledError
 from tests.unit.workloads import HOSTNAME
 
 if TYPE_CHECKING:
     from tests.fakes.reboots import FakeReboots
-    from tests.unit.cli.test_reboot import Fleet
+    from tests.unit.cli.reboots import Fleet
 
-__all__ = ["fleet_of"]
-fleet = test_replace_and_repair.fleet
+__all__ = ["fleet", "fleet_of"]
 REBOOT = ("reboot", "w1", "w2", "--allow-pending", "--timeout", "10")
 BROKEN = {"key": "hardware", "value": "broken", "effect": "NoExecute"}
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 from scaler.engine import history
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
-from tests.unit.cli.test_unfinished_runs import InProcess, killed_before
+from tests.unit.cli.runs import InProcess, killed_before
 
 if TYPE_CHECKING:
     from pathlib import Path

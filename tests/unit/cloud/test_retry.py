@@ -8,20 +8,7 @@ import pytest
 from scaler.cloud.retry import ATTEMPTS, JITTER, RETRY_SECONDS, Calls, retry_after
 from scaler.errors import AmbiguousError, CloudError, QuotaError, ScalerError, ThrottledError, UnreachableError
 from tests.fakes.clock import FakeClock
-
-
-class Service:
-    """A cloud that fails with each of ``failures`` in turn, then answers."""
-
-    def __init__(self, *failures: Exception) -> None:
-        self.failures = list(failures)
-        self.requests = 0
-
-    def __call__(self) -> str:
-        self.requests += 1
-        if self.failures:
-            raise self.failures.pop(0)
-        return "done"
+from tests.unit.cloud.failures import Service, after
 
 
 def calls() -> Calls:
@@ -92,11 +79,6 @@ def seconds_for(*failures: ScalerError) -> float:
     clock = FakeClock()
     assert Calls(clock, lambda _: None).read(Service(*failures)) == "done"
     return clock.monotonic()
-
-
-def after(seconds: float, error: ScalerError) -> ScalerError:
-    error.retry_after = seconds
-    return error
 
 
 @pytest.mark.parametrize(("failure", "least"), [(BROKEN, 1 + 2 + 4 + 8), (THROTTLED, 1 + 4 + 16 + 64)])

@@ -28,8 +28,8 @@ from scaler.gateways.local.scaler_process import ScalerProcess
 from tests.fakes.kube import FakeKube, Request, Status
 from tests.messages import naming
 from tests.unit import examples
-from tests.unit.app.workers.test_hooks import cluster_with, hook, removal
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.app.workers.hooks import cluster_with, hook, removal
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

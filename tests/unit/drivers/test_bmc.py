@@ -20,17 +20,16 @@ from tests.fakes import context
 from tests.fakes.session import facts
 from tests.messages import naming
 from tests.servers import bmc, tls
-from tests.unit.app.workers import test_power
-from tests.unit.app.workers.test_power import Site, scaler, steps
-from tests.unit.cli.test_rounds import before
-from tests.unit.drivers.test_power import LOGIN, host, needs_ipmitool
+from tests.unit.app.workers.powered import Site, scaler, site, steps
+from tests.unit.drivers.powered import LOGIN, host, needs_ipmitool
+from tests.unit.engine.faults import before
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_httpserver import HTTPServer
 
-site = test_power.site
+__all__ = ["site"]
 # As the Redfish emulator reports them.
 OWN, OTHER = uuid5(NAMESPACE_DNS, "n1"), uuid5(NAMESPACE_DNS, "w1")
 

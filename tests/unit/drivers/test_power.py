@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import json
-import shutil
 import socket
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.drivers import power
 from scaler.errors import ScalerError, StepError, UnreachableError
-from scaler.model.power import Power
 from tests.fakes import context
 from tests.fakes.clock import FakeClock
 from tests.messages import naming
 from tests.servers import bmc
 from tests.servers.bmc import PASSWORD, Box
+from tests.unit.drivers.powered import LOGIN, Variables, host, needs_ipmitool
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,14 +24,6 @@ if TYPE_CHECKING:
     from pytest_httpserver import HTTPServer
 
     from scaler.model.inventory import Cluster, Host
-
-Variables = dict[str, Any]
-needs_ipmitool = pytest.mark.skipif(not shutil.which("ipmitool"), reason="make test installs ipmitool")
-LOGIN = {"power_user": bmc.USER, "power_password": PASSWORD}
-
-
-def host(variables: Variables, name: str = "n1", **more: Any) -> Host:
-    return context.host(name, 11).model_copy(update={"power": Power.model_validate(variables | more)})
 
 
 def program(script: str) -> Host:

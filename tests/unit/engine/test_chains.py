@@ -11,7 +11,7 @@ from scaler.engine.journal import runs_dir
 from scaler.plan.plan import StepSpec
 from tests.fakes.context import host
 from tests.messages import naming
-from tests.unit.engine.test_history import done, ended, intent, plan, written
+from tests.unit.engine.journals import done, ended, intent, plan, written
 
 if TYPE_CHECKING:
     from pathlib import Path

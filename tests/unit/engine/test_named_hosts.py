@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.steps.reboot.hosts import RunCommand
-from tests.unit.cli.test_replace_and_repair import change, fleet
+from tests.unit.cli.pools import change, fleet
 
 if TYPE_CHECKING:
     from tests.fakes.reboots import FakeReboots

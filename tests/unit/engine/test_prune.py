@@ -11,7 +11,7 @@ from scaler.engine import history, prune
 from scaler.engine.events import Event
 from scaler.engine.history import History, Run
 from tests.fakes.clock import BEGIN
-from tests.unit.engine.test_history import done, ended, intent, plan
+from tests.unit.engine.journals import done, ended, intent, plan
 
 
 @st.composite

@@ -14,49 +14,16 @@ from scaler.app.control_plane import add
 from scaler.app.runs.resume import find_resumable, plan_resume
 from scaler.engine import history
 from tests.fakes.control_plane import FakeControlPlane
+from tests.unit.engine.faults import KilledError, Killer, final_state
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from scaler.engine.events import Event
     from scaler.engine.run import Outcome
     from scaler.plan.plan import Plan
     from tests.fakes.session import FakeSession
 
 STEPS = 20
-
-
-class KilledError(BaseException):
-    """scaler's process ended here, by nothing that it could catch."""
-
-
-class Killer:
-    """Ends the run at the ``number``th event of ``kind``.
-
-    For a change of etcd that is before its response arrives, for an action on hosts before it is done.
-    """
-
-    def __init__(self, kind: str, number: int) -> None:
-        self.kind, self._left = kind, number
-        self.killed = False
-
-    def on_event(self, event: Event) -> None:
-        if event.kind == self.kind:
-            self._count()
-
-    def changed(self) -> None:
-        if self.kind == "etcd-changed":
-            self._count()
-
-    def done(self) -> None:
-        if self.kind == "on-hosts":
-            self._count()
-
-    def _count(self) -> None:
-        self._left -= 1
-        if self._left < 0 and not self.killed:
-            self.killed = True
-            raise KilledError(self.kind)
 
 
 def run(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | None:
@@ -88,18 +55,6 @@ def run_plan(there: FakeControlPlane, session: FakeSession, plan: Plan, killer: 
         return None
     finally:
         there.etcd.changed, there.heard = [], []
-
-
-def final_state(there: FakeControlPlane) -> dict[str, Any]:
-    return {
-        "voters": sorted(there.etcd.voters),
-        "learners": there.etcd.learners,
-        "lists": there.lists(),
-        "balancers": {name: (balancer.servers, balancer.drained) for name, balancer in there.balancers.items()},
-        "groups": there.groups(),
-        "open": {name: not node["spec"].get("unschedulable") for name, node in there.fakes.kube.of("Node").items()},
-        "namespaces": set(there.fakes.kube.of("Namespace")),
-    }
 
 
 @pytest.fixture

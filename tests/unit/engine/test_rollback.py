@@ -12,6 +12,7 @@ from scaler.engine.journal import read_facts
 from scaler.errors import StepError
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
+from tests.unit.engine.faults import break_step
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -34,19 +35,6 @@ def there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
 def add_masters(there: FakeControlPlane) -> Outcome:
     session = there.session()
     return session.run(add_master.plan_masters(session, there.new, allow_even=False, progress=lambda _: None), [])
-
-
-def break_step(monkeypatch: pytest.MonkeyPatch, name: str, host: str, *, done: bool) -> None:
-    """Let a step fail for a host, before it has done anything or when all of it is done."""
-    step: Any = steps.find(name)
-    real = step.apply
-
-    def fails(context: StepContext, hosts: Sequence[Host]) -> Failures:
-        working = [each for each in hosts if done or each.name != host]
-        failures: Failures = real(context, working) if working else {}
-        return failures | {each.name: f"{name} broke" for each in hosts if each.name == host}
-
-    monkeypatch.setattr(step, "apply", fails)
 
 
 def cluster(there: FakeControlPlane) -> dict[str, Any]:

@@ -13,7 +13,7 @@ import pytest
 from scaler.facts import local_balancer, running
 from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
-from tests.unit.facts.scripts.test_running_script import M1
+from tests.unit.examples import M1
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -14,6 +14,7 @@ from scaler.gateways.ssh import LostError, SshResult
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import host
 from tests.messages import naming
+from tests.unit.gateways.etcd_responses import HEADER, M1, M2, MEMBERS, status
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -21,20 +22,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Host
 
-# As etcd 3.4.23 prints them. The second ID is above 2^63, where a tool that takes it for a float or a signed number
-# would name another member.
-M1, M2 = 3801976844007123496, 16574562325612394345
-MEMBERS = [
-    {
-        "ID": M1,
-        "name": "m1",
-        "peerURLs": ["https://10.213.0.4:2380"],
-        "clientURLs": ["https://10.213.0.4:2379"],
-    },
-    {"ID": M2, "name": "m2", "peerURLs": ["https://10.213.0.5:2380"], "clientURLs": ["https://10.213.0.5:2379"]},
-]
 LEARNER = {"ID": 77, "name": "", "peerURLs": ["https://10.213.0.6:2380"], "isLearner": True}
-HEADER = {"cluster_id": 1, "member_id": M1, "revision": 419, "raft_term": 2}
 REFUSED = (
     '{"level":"warn","ts":"2026-03-01T02:00:00.000Z","caller":"clientv3/retry_interceptor.go:62",'
     '"msg":"retrying of unary invoker failed","error":"rpc error: code = DeadlineExceeded desc = latest balancer '
@@ -48,22 +36,6 @@ NO_LISTENER = (
 )
 HANGS = "Error: context deadline exceeded\n"
 UNHEALTHY = '{"level":"warn","msg":"retrying of unary invoker failed"}\nError: etcdserver: unhealthy cluster\n'
-
-
-def status(identity: int, endpoint: str) -> dict[str, Any]:
-    return {
-        "Endpoint": endpoint,
-        "Status": {
-            "header": {**HEADER, "member_id": identity},
-            "version": "3.4.23",
-            "dbSize": 581632,
-            "leader": M1,
-            "raftIndex": 432,
-            "raftTerm": 2,
-            "raftAppliedIndex": 432,
-            "dbSizeInUse": 581632,
-        },
-    }
 
 
 class Shells:

@@ -11,7 +11,7 @@ from scaler.gateways.etcd import Etcdctl, EtcdError
 from scaler.gateways.local.process import run
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
-from tests.unit.gateways.test_etcd import HEADER, M1, MEMBERS, status
+from tests.unit.gateways.etcd_responses import HEADER, M1, MEMBERS, status
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -10,7 +10,7 @@ import pytest
 from scaler.gateways.kube import Kube
 from scaler.gateways.routes import Routes
 from scaler.model.inventory import Connection, Host
-from tests.unit.app.test_session import KUBECONFIG
+from tests.unit.examples import KUBECONFIG
 
 if TYPE_CHECKING:
     from pathlib import Path

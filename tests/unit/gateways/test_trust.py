@@ -13,7 +13,7 @@ from cryptography import x509
 from scaler.errors import UnreachableError
 from scaler.facts.certificates import HostCertificates
 from scaler.gateways.etcd import Etcdctl
-from scaler.gateways.kube import Kube, connection, resources
+from scaler.gateways.kube import connection, resources
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import host_script, https
 from scaler.model.etcd import Member
@@ -21,22 +21,17 @@ from scaler.model.inventory import EtcdClient
 from scaler.pki import alike, bundles
 from scaler.pki.certificates import SERVER, Pair
 from scaler.pki.renewal import Signer
-from tests.fakes.clock import FakeClock
 from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
 from tests.servers import tls
-from tests.servers.certificates import ADDRESS, CA, CASES, NAMES, NOW, Case, Presenter, sign
-from tests.unit.gateways.kube.test_connection import Server
-from tests.unit.gateways.ssh.test_https import HERE, Here, free, put, reached
+from tests.servers.certificates import ADDRESS, CA, CASES, NAMES, NOW, Case, Presenter, client, sign
+from tests.unit.gateways.kube.server import Server
+from tests.unit.gateways.ssh.here import HERE, Here, free, put, reached
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 each_quirk = pytest.mark.parametrize("style", ["subject of the CA", "nsCertType"])
-
-
-def client(server: Presenter, case: Case, proxy: str = "") -> Kube:
-    return Kube(connection.ApiConnection(server.kubeconfig(case, proxy)), FakeClock())
 
 
 def request(server: Presenter, case: Case) -> https.Request:
@@ -88,7 +83,7 @@ def test_each_later_connection_is_verified_in_one_handshake_also_through_a_proxy
     case = CASES[f"{style}, valid"]
     connection._tls.cache_clear()
     monkeypatch.setenv("SSL_CERT_FILE", str(tls.trusted(tmp_path / "proxy.pem")))
-    monkeypatch.setattr("tests.unit.gateways.kube.test_connection.NAME", ADDRESS)
+    monkeypatch.setattr("tests.unit.gateways.kube.server.NAME", ADDRESS)
     with Presenter(tmp_path, case.served) as server, Server(tls=scheme == "https") as proxy:
         kube = client(server, case, scheme and f"{scheme}://{proxy.address}")
         assert kube.version() == "1.30.0"

@@ -30,7 +30,7 @@ from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
 from tests.messages import naming
 from tests.unit import examples
-from tests.unit.cli.test_runs import envelope_of, live
+from tests.unit.cli.runs import envelope_of, live
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -16,6 +16,7 @@ from scaler.jobs import history, service
 from scaler.jobs.model import Jobs
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.messages import naming
+from tests.unit.jobs.results import STATUS, Scaler, success
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -24,19 +25,6 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.jobs.history import JobRecord
     from scaler.jobs.targets import Target
-
-STATUS = {
-    "cluster": "prod",
-    "at": BEGIN.isoformat(),
-    "endpoint": "192.0.2.1:6443",
-    "api": True,
-    "nodes": [{"name": f"n{number}", "ready": True} for number in range(4)],
-    "problems": [],
-}
-
-
-def success(**data: Any) -> CommandResult:
-    return CommandResult(0, Envelope(exit_code=0, data=data))
 
 
 def failed(code: int, message: str, hint: str = "", **data: Any) -> CommandResult:
@@ -48,28 +36,6 @@ def failed(code: int, message: str, hint: str = "", **data: Any) -> CommandResul
 def planned(*names: str, leaves: str = "") -> CommandResult:
     hosts = [{"name": name} for name in names]
     return success(plan={"hosts": hosts, "steps": [{"step": "s", "hosts": list(names)}], "leaves": leaves})
-
-
-@dataclass
-class Scaler:
-    """A scaler with prepared results; each result of a verb is returned once, the last one from then on."""
-
-    clock: FakeClock
-    answers: dict[str, list[CommandResult | Callable[[], CommandResult]]] = field(default_factory=dict)
-    commands: list[str] = field(default_factory=list)
-    seconds: float = 10.0
-    stopped: int = 0
-
-    def run(self, argv: Sequence[str], *, seconds: float) -> CommandResult:
-        verb = " ".join(argv[:2]) if argv[0] in {"runs", "certs"} else argv[0] + (" --plan" if "--plan" in argv else "")
-        self.commands.append(verb)
-        self.clock.sleep(min(self.seconds, seconds))
-        queued = self.answers.get(verb) or [success(**STATUS) if verb == "status" else success(changed=False)]
-        answer = queued.pop(0) if len(queued) > 1 else queued[0]
-        return answer() if callable(answer) else answer
-
-    def stop(self) -> None:
-        self.stopped += 1
 
 
 @dataclass

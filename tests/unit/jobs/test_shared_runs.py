@@ -11,7 +11,7 @@ from scaler.jobs import service
 from scaler.jobs.model import Jobs
 from tests.fakes.controllers import Controllers, before
 from tests.messages import naming
-from tests.unit.jobs.test_runner import Scaler
+from tests.unit.jobs.results import Scaler
 
 if TYPE_CHECKING:
     from pathlib import Path

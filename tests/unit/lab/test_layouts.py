@@ -14,8 +14,7 @@ from scaler.lab.layouts.model import read
 from scaler.lab.layouts.quirks import with_quirks
 from scaler.lab.networks import LabNetwork
 from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
-from tests.servers.certificates import ADDRESS, NOW, Case, Presenter
-from tests.unit.gateways.test_trust import client
+from tests.servers.certificates import ADDRESS, NOW, Case, Presenter, client
 
 if TYPE_CHECKING:
     from pathlib import Path

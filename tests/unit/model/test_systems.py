@@ -9,7 +9,7 @@ from ruamel.yaml import YAML
 from scaler import assets
 from scaler.gateways.ansible.templates import render
 from scaler.model import systems
-from tests.golden.test_rendered import VALUES
+from tests.golden.templates import VALUES
 
 PURPOSES = {
     "containerd",

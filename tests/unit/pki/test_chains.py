@@ -32,7 +32,7 @@ from scaler.steps.workers import issue_credentials
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.pki.test_foreign_ca import HERE, STRICT_HOST, Pki, serving
+from tests.unit.pki.foreign import HERE, STRICT_HOST, Pki, serving
 
 if TYPE_CHECKING:
     from pathlib import Path

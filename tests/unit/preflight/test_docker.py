@@ -14,7 +14,7 @@ from scaler.preflight import examine
 from tests.messages import naming
 from tests.unit.examples import cluster, settings, state
 from tests.unit.install.reference.workers import model_of, worker
-from tests.unit.preflight.test_preflight import subject
+from tests.unit.preflight.subjects import subject
 
 if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel

@@ -17,20 +17,12 @@ from tests.fakes.context import hosts
 from tests.fakes.session import session
 from tests.messages import naming
 from tests.unit.examples import N1, state
-from tests.unit.install.reference.workers import model_of, worker
-from tests.unit.preflight.test_preflight import DUAL, subject, with_kubelet_config
+from tests.unit.preflight.subjects import DUAL, adopted, subject, with_kubelet_config
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 RESOLVED = "/run/systemd/resolve/resolv.conf"
-
-
-def adopted(config: str, unit: str = "") -> dict[str, Any]:
-    model = model_of(worker(1))
-    texts = {"/kubelet.yaml": config, "/etc/systemd/system/kubelet.service": unit}
-    kubelet = model.kubelet.model_copy(update={"config": "/kubelet.yaml"})
-    return {"model": model.model_copy(update={"texts": texts, "kubelet": kubelet})}
 
 
 def messages(check: str, **changes: Any) -> list[str]:

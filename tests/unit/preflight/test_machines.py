@@ -12,7 +12,7 @@ from scaler import assets, preflight
 from scaler.preflight import examine, kernel
 from tests.messages import naming
 from tests.unit.examples import N1, cluster, settings
-from tests.unit.preflight.test_preflight import subject
+from tests.unit.preflight.subjects import subject
 
 FRESH: dict[str, Any] = {
     "filesystems": ("ext4",),

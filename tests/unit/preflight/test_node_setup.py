@@ -13,8 +13,7 @@ from scaler.model.facts import NodeSetup
 from scaler.preflight import Finding, examine
 from scaler.preflight.resolv_conf import DEFAULT, RESOLVED
 from tests.messages import naming
-from tests.unit.preflight.test_like_running_nodes import adopted
-from tests.unit.preflight.test_preflight import subject, with_kubelet_config
+from tests.unit.preflight.subjects import adopted, subject, with_kubelet_config
 
 CRI = 'plugins."io.containerd.grpc.v1.cri"'
 HOSTS = f"{CERTS}/r.test/hosts.toml"

@@ -6,31 +6,16 @@ import pytest
 
 from scaler.discovery import find_modules
 from scaler.drivers import cni
-from scaler.model.facts import HostFacts, Listener, Reach, Space
+from scaler.model.facts import Listener, Reach, Space
 from scaler.model.network import Network
-from scaler.preflight import NewHost, examine
+from scaler.preflight import examine
 from scaler.preflight.kernel import CONTROLLERS
 from tests.messages import naming
 from tests.unit.examples import MACHINE, N1, N2, cluster, facts, node, settings, state
 from tests.unit.install.reference.workers import model_of, worker
+from tests.unit.preflight.subjects import CALICO, DUAL, subject, with_kubelet_config
 
 OURS = {"cluster": "prod", "node": "n1", "run": "earlier", "ca": "digest"}
-
-
-def subject(*, clock: float = 0.0, **changes: Any) -> NewHost:
-    seen = facts(**{name: value for name, value in changes.items() if name in HostFacts.model_fields})
-    return NewHost(
-        host=changes.get("host", N1),
-        facts=seen,
-        clock=(clock, 0.1),
-        cluster=changes.get("cluster", cluster()),
-        state=changes.get("state", state(node("w1", "192.0.2.21"))),
-        others=changes.get("others", ()),
-        ca_digest="digest",
-        network=changes.get("network", Network()),
-        becomes=changes.get("becomes", "workers"),
-        model=changes.get("model"),
-    )
 
 
 def served(*versions: str) -> tuple[Reach, ...]:
@@ -49,10 +34,6 @@ def test_a_good_host_has_no_finding() -> None:
 
 def space(**changes: int) -> dict[str, Any]:
     return {"spaces": [{"path": "/var/lib/containerd", "free": 9 << 30, "writable": True, **changes}]}
-
-
-def with_kubelet_config(**config: Any) -> dict[str, Any]:
-    return {"host": N1.model_copy(update={"variables": {"kubelet_config": config}})}
 
 
 @pytest.mark.parametrize(
@@ -81,12 +62,6 @@ NEWER = cluster(settings=settings(kubernetes_version="1.31.2"))
 SAYS_2 = cluster(settings=settings(kubernetes_version="1.31.2", containerd_version="2.0.1"))
 OLD_RUNC = cluster(settings=settings(**{**STORE, "containerd_version": "1.6.20", "runc_version": "0.1.1"}))
 STORE_TOO_NEW = cluster(settings=settings(**STORE))
-CALICO = cluster(settings=settings(cni="calico"))
-DUAL = cluster(
-    settings=settings(
-        kubernetes_version="1.23.6", pod_cidr="10.244.0.0/16,fd00:244::/56", service_cidr="10.96.0.0/16,fd00:96::/112"
-    )
-)
 TRUSTED = {"name": "trusted", "accepts": True, "sources": ["192.0.2.0/24"]}
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("memory", {"memory_bytes": 900 << 20, "state": state()}, "has 900Mi of memory"),

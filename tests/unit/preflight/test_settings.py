@@ -8,7 +8,7 @@ import pytest
 
 from scaler.preflight import examine
 from tests.unit.examples import N1, cluster, settings
-from tests.unit.preflight.test_preflight import subject
+from tests.unit.preflight.subjects import subject
 
 if TYPE_CHECKING:
     from scaler.preflight import Finding

@@ -25,7 +25,7 @@ from tests.fakes import context
 from tests.fakes.session import session
 from tests.fakes.ssh import ThisMachine
 from tests.unit.examples import N1, cluster, settings
-from tests.unit.preflight.test_preflight import CALICO, subject
+from tests.unit.preflight.subjects import CALICO, subject
 from tests.unit.releases import archive, serve, stand_in
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from scaler.plan.departure import masters_by_alias
 from scaler.plan.health import problems
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
-from tests.unit.cli.test_remove_master import power_off
+from tests.unit.cli.masters import power_off
 
 if TYPE_CHECKING:
     from pathlib import Path

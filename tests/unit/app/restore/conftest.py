@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.fakes.restore import RestorableCluster
-from tests.unit.cli.test_add_master import opened
+from tests.unit.cli.commands import opened
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -13,7 +13,7 @@ from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from tests.fakes import etcd_files
 from tests.fakes.session import VerifiedStore
 from tests.messages import naming
-from tests.unit.app.restore.test_restore import hold_lease, run, save
+from tests.unit.app.restore.commands import hold_lease, run, save
 
 if TYPE_CHECKING:
     from tests.fakes.restore import RestorableCluster

@@ -2,58 +2,21 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.engine import lock
 from scaler.gateways.inventory import fenced
-from scaler.gateways.kube import journals, lease
-from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD
-from tests.fakes.restore import FIRST_CLUSTER, RestorableCluster
+from scaler.gateways.kube import journals
+from tests.fakes.control_plane import APISERVER, ETCD
+from tests.fakes.restore import FIRST_CLUSTER
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli, run_json
+from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, hold_lease, run, save, unfinished
+from tests.unit.cli.commands import invoke_cli
 
 if TYPE_CHECKING:
     from tests.unit.app.restore.conftest import Build
-
-ON_MASTERS = {"on_masters": True}
-
-
-def run(*argv: object, code: int = 0) -> dict[str, Any]:
-    """Run a command, and return its error, or else its data."""
-    result = run_json(*map(str, argv), "--yes")
-    assert result["exit_code"] == code, json.dumps(result.get("error"))
-    return dict(result["error"] if code else result["data"])
-
-
-def unfinished() -> list[Any]:
-    return list(run_json("runs", "list", "--unfinished")["data"]["runs"])
-
-
-def save(cluster: RestorableCluster) -> str:
-    return str(cluster.save(cluster.directory / "snapshot.db"))
-
-
-def hold_lease(cluster: RestorableCluster) -> None:
-    """Let a run of another machine hold the Lease."""
-    now = cluster.fakes.clock.now()
-    holder = lock.this_process("add-node w9", now, "20260301-010000-aaaa").model_copy(update={"host": "laptop"})
-    lease.write(cluster.kube, holder, 60, now, lease.read(cluster.kube).version)
-
-
-def assert_serves(cluster: RestorableCluster, masters: list[str], members: list[str] | None = None) -> None:
-    members, groups = members or masters, cluster.groups()
-    assert (cluster.harm, unfinished(), lease.inspect(cluster.kube)) == ([], [], None)
-    assert (groups["masters"], groups["etcd"]) == (masters, members)
-    assert [(each.name, each.runs) for each in cluster.etcd.all] == [(name, True) for name in members]
-    assert cluster.lists() == {name: sorted(cluster.host(each).address for each in members) for name in masters}
-    assert all(cluster.machines[name].units >= set(CONTROLLERS) for name in masters)
-    assert not cluster.off & {*cluster.kube.of("Node"), *groups["loadbalancers"]}
-    assert {tuple(cluster.balancers[name].servers) for name in groups["loadbalancers"]} == {tuple(masters)}
-    assert not list(cluster.directory.glob("hosts/*/etcd/*/*.db"))
 
 
 def test_members_that_have_their_data_are_only_started(build: Build) -> None:

@@ -10,8 +10,8 @@ import pytest
 
 from scaler.engine.journal import Journal
 from tests.fakes.restore import FIRST_CLUSTER
-from tests.unit.app.restore.test_restore import ON_MASTERS, assert_serves, run, save, unfinished
-from tests.unit.engine.test_resume import KilledError
+from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, run, save, unfinished
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event

@@ -18,7 +18,7 @@ from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.session import FakeSession, session
 from tests.messages import naming
-from tests.unit.engine.test_resume import KilledError, Killer
+from tests.unit.engine.faults import KilledError, Killer
 
 if TYPE_CHECKING:
     from pathlib import Path

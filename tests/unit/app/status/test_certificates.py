@@ -15,7 +15,7 @@ from scaler.plan.health import problems
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.fakes.kubelets import serving_spec
 from tests.messages import naming
-from tests.unit.app.status.test_status import add_dns, collect
+from tests.unit.app.status.collecting import add_dns, collect
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -13,7 +13,7 @@ from scaler.plan.health import problems
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.restore import RestorableCluster
 from tests.messages import naming
-from tests.unit.app.status.test_status import add_dns, collect, messages
+from tests.unit.app.status.collecting import add_dns, collect, messages
 
 if TYPE_CHECKING:
     from pathlib import Path

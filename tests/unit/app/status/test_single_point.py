@@ -16,8 +16,8 @@ from scaler.plan.health import problems
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.messages import naming
 from tests.unit import examples
-from tests.unit.app.status.test_status import add_dns, collect, power_off
-from tests.unit.cli.test_endpoint_move import Site
+from tests.unit.app.status.collecting import add_dns, collect, power_off
+from tests.unit.cli.endpoints import Site
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -30,12 +30,11 @@ from tests.fakes.control_plane import APISERVER, ETCD, FakeControlPlane
 from tests.fakes.kube import TIMEOUT
 from tests.fakes.kubelets import serving_spec
 from tests.messages import naming
+from tests.unit.app.status.collecting import add_dns, collect, messages, power_off
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
-
-    from scaler.model.status import Status
 
 
 @pytest.fixture(autouse=True)
@@ -49,37 +48,6 @@ def plane(tmp_path: Path) -> FakeControlPlane:
     cluster = FakeControlPlane(tmp_path, masters=3, workers=2, vip=True)
     add_dns(cluster)
     return cluster
-
-
-def add_dns(cluster: FakeControlPlane, *, behind: int = 2, ready: int = 2) -> None:
-    meta = {"name": "kube-dns", "namespace": "kube-system"}
-    behind_it = [{"ip": f"10.244.0.{n + 2}"} for n in range(behind)]
-    for manifest in (
-        {"kind": "Service", "metadata": dict(meta), "spec": {"clusterIP": "10.96.0.10"}},
-        {"kind": "Endpoints", "metadata": dict(meta), "subsets": [{"addresses": behind_it}]},
-        {
-            "kind": "Deployment",
-            "metadata": {**meta, "name": "coredns"},
-            "spec": {"replicas": 2},
-            "status": {"readyReplicas": ready},
-        },
-    ):
-        cluster.fakes.kube._store(manifest)
-
-
-def collect(cluster: FakeControlPlane) -> Status:
-    return use_case.collect(cluster.session())
-
-
-def messages(seen: Status, *, warnings: bool = False) -> list[str]:
-    return [problem.message for problem in problems(seen) if warnings or not problem.warning]
-
-
-def power_off(cluster: FakeControlPlane, *names: str) -> None:
-    for name in names:
-        cluster.fakes.ssh.machines[name].unreachable = True
-        cluster._stop(cluster.machines[name], APISERVER)
-        cluster.etcd.stop(cluster.machines[name].host.address)
 
 
 def test_a_healthy_cluster_has_no_problem(plane: FakeControlPlane) -> None:

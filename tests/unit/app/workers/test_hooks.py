@@ -12,25 +12,20 @@ import pytest
 from pydantic import ValidationError
 
 from scaler.app.runs import resume
-from scaler.app.workers import add, remove
+from scaler.app.workers import add
 from scaler.cli.output import plan_view
 from scaler.engine import history
 from scaler.errors import AbortedError, InputError
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.inventory import digest
-from scaler.gateways.kube import resources
 from scaler.gateways.local.process import alive
-from scaler.plan.plan import Drain
 from tests.fakes import context
-from tests.fakes.leaving import inhabit
-from tests.fakes.session import FakeSession, session
 from tests.messages import naming
+from tests.unit.app.workers.hooks import N1, N2, S1, W1, cluster_with, hook, removal
 
 if TYPE_CHECKING:
     from scaler.engine.events import Event
-    from scaler.plan.plan import Plan
 
-N1, N2, W1, S1 = context.hosts("n1", "n2", "w1", "s1")
 ALL = [f"{when}-{what}" for when in ("before", "after", "undo") for what in ("add", "drain", "remove")]
 
 
@@ -39,22 +34,7 @@ def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
 
 
-def hook(script: str, *at: str, name: str = "cmdb", **more: Any) -> dict[str, Any]:
-    return {"name": name, "command": ["sh", "-c", script], "at": at, **more}
-
-
 LOG = hook("cat >> calls", *ALL, name="log")
-
-
-def cluster_with(directory: Path, *hooks: dict[str, Any]) -> FakeSession:
-    live = session(directory, (N1, N2, W1, S1), workers=(N1, N2, W1), standby=(S1,), hooks=hooks)
-    live.fakes.kube.delete(resources.NODES, ["w1"])
-    inhabit(live.fakes, directory, "n1", "n2", "w1")
-    return live
-
-
-def removal(live: FakeSession, *names: str) -> Plan:
-    return remove.prepare(live, names, drain=Drain(timeout=5), max_unavailable=1, dead=False, progress=lambda _: None)
 
 
 def requests(directory: Path) -> list[dict[str, Any]]:

@@ -13,9 +13,9 @@ from scaler.gateways.ssh import SshResult
 from scaler.steps.workers.prepare_hosts import PREPARE_HOSTS
 from tests.fakes.ssh import request_of
 from tests.messages import naming
-from tests.unit.app.test_host_checks import there  # noqa: F401
-from tests.unit.app.workers.test_power import Site, killed, scaler, site, steps  # noqa: F401
-from tests.unit.cli.test_add_master import run_json
+from tests.unit.app.workers.powered import Site, killed, scaler, site, steps  # noqa: F401
+from tests.unit.cli.clusters import there  # noqa: F401
+from tests.unit.cli.commands import run_json
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host

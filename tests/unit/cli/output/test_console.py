@@ -13,7 +13,7 @@ from scaler.cli.output.console import err, out, paragraph
 from scaler.cli.output.progress import ProgressPrinter
 from scaler.cli.output.report import Output, Report
 from scaler.engine.events import Event
-from tests.unit.cli.test_hints import during
+from tests.unit.cli.command_tree import during
 
 if TYPE_CHECKING:
     import pytest

@@ -25,8 +25,8 @@ from scaler.plan.plan import Drain, FromModel, NodeEntries, Plan, StepSpec
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.cli.test_add_master import invoke_cli, opened
-from tests.unit.cli.test_usage import walk
+from tests.unit.cli.command_tree import walk
+from tests.unit.cli.commands import invoke_cli, opened
 from tests.unit.examples import cluster, host
 
 if TYPE_CHECKING:

@@ -27,7 +27,8 @@ from scaler.jobs.model import Jobs
 from scaler.steps.base import StepContext
 from tests.messages import naming
 from tests.released.shape import RELEASES
-from tests.unit.cli.test_runs import envelope_of, invoke_cli, killed, live
+from tests.unit.cli.commands import invoke_cli
+from tests.unit.cli.runs import envelope_of, killed, live
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

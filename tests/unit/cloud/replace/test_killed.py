@@ -15,7 +15,7 @@ from scaler.errors import GuardError
 from scaler.model.pools import Autoscaling, PoolSpec
 from scaler.plan.plan import Drain
 from tests.fakes.managed import Managed
-from tests.unit.cloud.replace.test_whole_pool import unfinished, with_pods
+from tests.unit.cloud.replace.pools import unfinished, with_pods
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.model.pools import Autoscaling
-from tests.unit.cloud.replace.test_whole_pool import unfinished, with_pods
+from tests.unit.cloud.replace.pools import unfinished, with_pods
 
 if TYPE_CHECKING:
     from tests.fakes.managed import Managed

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from tests.unit.cloud.replace.test_whole_pool import REPLACE, with_pods
+from tests.unit.cloud.replace.pools import REPLACE, with_pods
 
 if TYPE_CHECKING:
     from tests.fakes.managed import Managed

@@ -6,26 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.engine import history
 from scaler.model.pools import Autoscaling
 from tests.fakes.managed import LABEL, Managed
+from tests.unit.cloud.replace.pools import AUTOSCALED, REPLACE, unfinished, with_pods
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-REPLACE = ("pool", "replace", "web", "web2", "--yes")
-AUTOSCALED: dict[str, Any] = {"autoscaled": True, "min": 2, "max": 9}
-
-
-def with_pods(managed: Managed, size: int = 3, pod: dict[str, Any] | None = None, **more: Any) -> Managed:
-    managed.cloud.add("web", size, **more)
-    for number in range(1, size + 1):
-        managed.api.add_pod(f"shop-{number}", f"web-{number}", "ReplicaSet/shop", labels={"app": "shop"}, **pod or {})
-    return managed
-
-
-def unfinished() -> list[str]:
-    return [run.name for run in history.unfinished(history.runs("prod"))]
 
 
 def test_the_new_pool_grows_while_the_old_one_is_drained(managed: Managed) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from scaler.engine import history
 from tests.messages import naming
-from tests.unit.cloud.replace.test_whole_pool import AUTOSCALED, REPLACE, unfinished
+from tests.unit.cloud.replace.pools import AUTOSCALED, REPLACE, unfinished
 
 if TYPE_CHECKING:
     from tests.fakes.kube import Request

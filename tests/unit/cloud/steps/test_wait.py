@@ -9,7 +9,7 @@ from scaler.cloud.steps import base
 from scaler.errors import CloudError, CredentialsError, ScalerError, StillGoingError, ThrottledError, UnreachableError
 from scaler.gateways.kube.errors import from_response
 from tests.fakes.cloud import WEB, context
-from tests.unit.cloud.test_retry import Service, after
+from tests.unit.cloud.failures import Service, after
 
 PLAN = recipes.grow("prod", WEB, 4)
 TEMPORARY = pytest.mark.parametrize(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -17,23 +16,12 @@ from scaler.model.inventory import Connection, Host
 from scaler.model.network import REFLECTOR_LABEL
 from tests.fakes.networks import ObjectsApi, TableSsh, clients, node
 from tests.messages import naming
+from tests.unit.drivers.cni.objects import JsonObject, config, daemonset, flannels
 from tests.unit.examples import N1, cluster, facts, settings
 from tests.unit.examples import node as node_state
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-
-JsonObject = dict[str, Any]
-
-
-def daemonset(name: str, image: str, container: str, namespace: str = "kube-system") -> JsonObject:
-    containers = [{"name": container, "image": image, "args": ["--ip-masq", "--kube-subnet-mgr"]}]
-    meta = {"name": name, "namespace": namespace}
-    return {"kind": "DaemonSet", "metadata": meta, "spec": {"template": {"spec": {"containers": containers}}}}
-
-
-def config(name: str, namespace: str, data: dict[str, str]) -> JsonObject:
-    return {"kind": "ConfigMap", "metadata": {"name": name, "namespace": namespace}, "data": data}
 
 
 def test_every_driver_implements_the_interface() -> None:
@@ -53,17 +41,6 @@ def test_every_driver_implements_the_interface() -> None:
 )
 def test_a_version_is_read_from_an_images_tag(image: str, version: str) -> None:
     assert cni_daemonset.version_of(image) == version
-
-
-def flannels(backend: JsonObject, network: str = "10.244.0.0/16", namespace: str = "kube-flannel") -> ObjectsApi:
-    conf = json.dumps({"Network": network, "EnableNFTables": False, "Backend": backend})
-    image = "docker.io/flannel/flannel:v0.22.0"
-    return ObjectsApi(
-        [
-            daemonset("kube-flannel-ds", image, "kube-flannel", namespace),
-            config("kube-flannel-cfg", namespace, {"cni-conf.json": "{}", "net-conf.json": conf}),
-        ]
-    )
 
 
 @pytest.mark.parametrize(

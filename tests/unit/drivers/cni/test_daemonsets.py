@@ -11,8 +11,8 @@ from scaler.drivers.cni import daemonset as daemonsets
 from scaler.drivers.cni import flannel
 from tests.fakes.networks import ObjectsApi, clients
 from tests.unit.adopt import readings
-from tests.unit.adopt.test_variables import value
-from tests.unit.drivers.cni.test_cni import config
+from tests.unit.adopt.readings import value
+from tests.unit.drivers.cni.objects import config
 
 
 def daemonset(name: str, images: str, nodes: int = 1) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers, before
 from tests.messages import naming
-from tests.unit.cli.test_add_master import invoke_cli
+from tests.unit.cli.commands import invoke_cli
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

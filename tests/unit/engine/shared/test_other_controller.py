@@ -12,7 +12,7 @@ from scaler.errors import LockedError
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers, before
 from tests.messages import naming
-from tests.unit.engine.test_resume import final_state
+from tests.unit.engine.faults import final_state
 
 if TYPE_CHECKING:
     from collections.abc import Callable

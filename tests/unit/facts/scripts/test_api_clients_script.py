@@ -16,7 +16,7 @@ import yaml
 from scaler.facts import api_clients
 from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
-from tests.unit.facts.scripts.test_running_script import M1
+from tests.unit.examples import M1
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -16,7 +16,7 @@ from scaler.gateways import inventory
 from scaler.gateways.inventory import hosts
 from scaler.model.inventory import Connection, Host
 from tests.messages import naming
-from tests.unit.gateways.inventory.test_reading import VARIABLES
+from tests.unit.gateways.inventory.files import VARIABLES
 
 if TYPE_CHECKING:
     from tests.fakes.dns import Dns

@@ -10,8 +10,7 @@ import yaml
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import folding
-from tests.unit.gateways.inventory.test_reading import VARIABLES
-from tests.unit.gateways.inventory.test_static import write
+from tests.unit.gateways.inventory.files import VARIABLES, write
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

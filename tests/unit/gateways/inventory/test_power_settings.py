@@ -13,17 +13,9 @@ from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.local.process import run
 from tests.messages import naming
+from tests.unit.gateways.inventory.files import CLUSTER
 
 PASSWORD = "s3cret-of-the-bmc"
-CLUSTER = {
-    "cluster_name": "prod",
-    "kubernetes_version": "1.30.4",
-    "etcd_version": "3.5.9",
-    "api_endpoint": "192.0.2.1:6443",
-    "pod_cidr": "10.244.0.0/16",
-    "service_cidr": "10.96.0.0/16",
-    "cluster_dns": "10.96.0.10",
-}
 WEB = {"max": 3, "power": "redfish", "power_user": "admin", "power_password": PASSWORD, "standby_power": False}
 
 

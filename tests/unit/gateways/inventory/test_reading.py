@@ -16,38 +16,11 @@ from scaler.gateways import inventory
 from scaler.gateways.local.places import inventory_of
 from scaler.model.inventory import Connection, Host
 from tests.messages import naming
+from tests.unit.gateways.inventory.files import HOSTS, VARIABLES
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
-HOSTS = """\
-# The head.
-all:
-  children:
-    masters:
-      hosts:
-        m1: {ansible_host: 192.0.2.11}  # the first
-    etcd:
-      hosts:
-        m1:
-    workers:
-      hosts:
-        w1: {ansible_host: 192.0.2.21}
-    standby:
-      # Waiting.
-      hosts:
-        n1: {ansible_host: 192.0.2.31, ansible_port: 2222}  # rack 3
-        n2: {ansible_host: 192.0.2.32}
-"""
-VARIABLES = """\
-cluster_name: prod
-kubernetes_version: "1.20.2"
-etcd_version: "3.4.23"
-api_endpoint: 192.0.2.10:6443
-pod_cidr: 10.244.0.0/16
-service_cidr: 10.96.0.0/16
-cluster_dns: 10.96.0.10
-"""
 reads = pytest.mark.ansible
 
 

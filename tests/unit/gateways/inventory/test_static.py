@@ -14,7 +14,7 @@ import yaml
 
 from scaler.gateways import inventory
 from scaler.gateways.inventory import ansible, sources, static
-from tests.unit.gateways.inventory.test_reading import VARIABLES
+from tests.unit.gateways.inventory.files import VARIABLES, write
 
 YAML = """\
 all:
@@ -57,14 +57,6 @@ m2 a=own
 m1
 [standby]
 """
-
-
-def write(directory: Path, files: dict[str, str]) -> Path:
-    """Write ``files``, and return the first one."""
-    for name, content in files.items():
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_text(content)
-    return directory / next(iter(files))
 
 
 def without_ansible(path: Path) -> dict[str, Any] | None:

@@ -7,7 +7,7 @@ import pytest
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.steps.upgrade.files import write_versions
-from tests.unit.gateways.inventory.test_power_settings import CLUSTER
+from tests.unit.gateways.inventory.files import CLUSTER
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from scaler.errors import InputError
 from scaler.gateways.inventory.ini_file import IniFile
-from tests.unit.gateways.inventory.test_writing_yaml import Written
+from tests.unit.gateways.inventory.files import Written
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import re
 import shutil
@@ -14,13 +13,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler.errors import InputError
-from scaler.gateways import inventory
-from tests.fakes.context import Fakes, host
+from tests.unit.gateways.inventory.files import Written
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.model.inventory import Cluster
 
 HEAD = """\
 # Our production cluster, owner: ops
@@ -29,39 +26,6 @@ all:
   children:
     masters: {hosts: {m1: {ansible_host: 192.0.2.11}}}
 """
-
-
-class Written:
-    """An inventory of which only the file is real; ``text`` is what it holds."""
-
-    def __init__(self, directory: Path, text: str, **groups: str) -> None:
-        self.path = directory / "hosts.yml"
-        self.path.write_bytes(text.encode())
-        self.cluster: Cluster = Fakes(directory, []).context.cluster.model_copy(
-            update={
-                "hosts_file": self.path,
-                "hosts_digest": hashlib.sha256(text.encode()).hexdigest(),
-                **{group: tuple(host(name, 99) for name in names.split()) for group, names in groups.items()},
-            }
-        )
-
-    @property
-    def text(self) -> str:
-        return self.path.read_bytes().decode()
-
-    def move(self, *names: str, group: str = "workers") -> str:
-        digest = inventory.move(self.cluster, [host(name, 99) for name in names], group)
-        return self._now(digest)
-
-    def leave(self, *names: str, dead: bool = False, groups: tuple[str, ...] = ("workers",)) -> str:
-        hosts = [host(name, 99) for name in names]
-        digest = inventory.leave(self.cluster, [] if dead else hosts, hosts if dead else [], groups)
-        return self._now(digest)
-
-    def _now(self, digest: str) -> str:
-        assert digest == hashlib.sha256(self.path.read_bytes()).hexdigest()
-        self.cluster = self.cluster.model_copy(update={"hosts_digest": digest})
-        return self.text
 
 
 SPARE = """\

@@ -13,6 +13,7 @@ from ruamel.yaml import YAML
 
 from scaler.errors import InputError
 from scaler.gateways.local import safe_yaml
+from tests.unit.examples import aliases
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,11 +24,6 @@ def with_ruamel(where: str, content: str) -> object:
 
 
 LOADERS = [safe_yaml.load, safe_yaml.load_all, safe_yaml.compose, with_ruamel]
-
-
-def aliases(first: str, template: str, count: int, times: int = 10) -> str:
-    lines = (f"x_a{n}: &a{n} " + template % ", ".join([f"*a{n - 1}"] * times) for n in range(1, count))
-    return "\n".join([f"x_a0: &a0 {first}", *lines]) + "\n"
 
 
 TOO_MUCH = {

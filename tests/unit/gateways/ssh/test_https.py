@@ -6,35 +6,23 @@ import socket
 import ssl
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.errors import ScalerError
-from scaler.gateways.local.process import run
-from scaler.gateways.ssh import SshResult, https
-from scaler.model.inventory import Connection, Host
+from scaler.gateways.ssh import https
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, issue, new_ca
-from tests.pythons import HOST_PYTHON
+from tests.unit.gateways.ssh.here import HERE, PATH, Here, free, put, reached, send
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
 NOW = datetime.now(UTC)
-# Unchecked, since loopback is no address of a cluster's host.
-HERE = Host(name="here", connection=Connection.model_construct(address="127.0.0.1", python=HOST_PYTHON))
 CA, OTHER = new_ca("etcd-ca", NOW), new_ca("another", NOW)
-
-
-class Here:
-    """SSH to this very machine."""
-
-    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        del host
-        return SshResult(*run(argv, stdin=stdin, timeout=timeout, check=False))
 
 
 class Answers(BaseHTTPRequestHandler):
@@ -49,11 +37,6 @@ class Answers(BaseHTTPRequestHandler):
 
     def log_message(self, *_: object) -> None:
         pass
-
-
-def put(directory: Path, name: str, pair: Pair) -> None:
-    (directory / f"{name}.crt").write_bytes(pair.certificate)
-    (directory / f"{name}.key").write_bytes(pair.key)
 
 
 def peer(authority: Pair = CA, **more: tuple[str, ...]) -> Pair:
@@ -93,20 +76,6 @@ class served:  # noqa: N801 - it is used as a verb
     def __exit__(self, *_: object) -> None:
         self._server.shutdown()
         self._server.server_close()
-
-
-def free(count: int) -> list[int]:
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
-
-
-def send(*requests: https.Request, seconds: float = 5.0) -> list[https.HttpResponse]:
-    return https.send(Here(), HERE, requests, seconds=seconds)
 
 
 def to(port: int, path: str = "/readyz", **more: str) -> https.Request:
@@ -169,9 +138,6 @@ def test_a_python_that_does_not_run_is_reported_with_its_host() -> None:
         https.send(Here(), host, [to(1)])
 
 
-PATH = "/version?scaler"
-
-
 def listening(pki: Path, ports: Sequence[int], *, clients: int = 1, seconds: float = 10) -> list[tuple[str, int]]:
     return https.listen(
         Here(),
@@ -182,16 +148,6 @@ def listening(pki: Path, ports: Sequence[int], *, clients: int = 1, seconds: flo
         clients=clients,
         seconds=seconds,
     )
-
-
-def reached(pki: Path, port: int, name: str, path: str = PATH) -> str:
-    """Ask until somebody listens there; return the last reason."""
-    files = {"ca_file": str(pki / "ca.crt"), "certificate": str(pki / f"{name}.crt"), "key": str(pki / f"{name}.key")}
-    end = datetime.now(UTC) + timedelta(seconds=8)
-    why = "refused"
-    while "refused" in why and datetime.now(UTC) < end:
-        why = send(https.Request(address="127.0.0.1", port=port, path=path, **files))[0].error
-    return why
 
 
 def test_the_listener_on_etcds_ports_reports_the_clients_of_each(pki: Path) -> None:

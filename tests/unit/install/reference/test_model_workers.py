@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import date
 from typing import TYPE_CHECKING
 
 import pytest
@@ -13,26 +12,14 @@ from scaler.install.node_access import RENEWAL_BINDING
 from scaler.install.reference import bundle
 from scaler.install.reference.workers import AdoptedWorkers, ModelWorkers
 from scaler.install.workers import TemplateWorkers
-from scaler.plan.plan import FromModel, NodeEntries
+from scaler.plan.plan import NodeEntries
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import MODEL_STEPS
-from tests.fakes.context import Fakes, hosts
 from tests.unit import examples
-from tests.unit.install.reference.workers import model_of, worker
+from tests.unit.install.reference.new_hosts import joining, source
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-
-def source(**fields: object) -> FromModel:
-    model = model_of(worker(1)).model_copy(update={"labels": {"rack": "a"}, "units": ("kube-nginx.service",)})
-    return FromModel.model_validate({"model": model, "expires": date(2030, 1, 1), "compared": "w1", **fields})
-
-
-def joining(directory: Path, **fields: object) -> Fakes:
-    fakes = Fakes(directory, hosts("n1"))
-    fakes.context.plan = fakes.context.plan.model_copy(update={"from_model": source(**fields)})
-    return fakes
 
 
 @pytest.mark.parametrize(

@@ -3,31 +3,30 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
 from scaler.errors import PreflightError, UnreachableError
-from scaler.facts.scripts import identity
 from scaler.gateways.ssh import LoginError, SshResult
-from scaler.install.reference import stored, system
+from scaler.install.reference import stored
 from scaler.install.reference.build import differences
 from scaler.install.reference.component_files import FoundFile
 from scaler.install.reference.workers import ModelWorkers, entries_to_add
 from scaler.model.worker_model import ControlPlane
 from tests.fakes.context import host
-from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
+from tests.fakes.ssh import FakeMachine, FakeSsh
 from tests.messages import naming
 from tests.unit import examples
+from tests.unit.install.reference.new_hosts import N1, NEW, compared, write
 from tests.unit.install.reference.workers import OTHER, model_of, worker
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from scaler.model.inventory import Cluster, Host
     from scaler.model.worker_model import WorkerModel
-
-N1, NEW = host("n1", 1), host("new", 9)
 
 
 def with_model(directory: Path, model: WorkerModel) -> Cluster:
@@ -129,27 +128,6 @@ def test_a_new_model_remembers_which_names_were_those_of_nodes(tmp_path: Path) -
     stored.replace(tmp_path / "worker", model)
     assert stored.read(tmp_path / "worker").nodes == ("m1",)
     assert entries(stored.read(tmp_path / "worker")) == TODAY
-
-
-def compared(directory: Path, *known: str) -> list[str]:
-    """Return the warnings for the hosts whose files are in ``directory``; the real script reads them."""
-
-    def run(on: Host, _argv: list[str], stdin: str) -> SshResult:
-        root = str(directory / on.name)
-        found = identity.read([root + place for place in request_of(stdin)["places"]])
-        found["hostname"] = Path(root, "etc/hostname").read_text()
-        return SshResult(0, json.dumps(found).replace(root, ""), "")
-
-    ssh = FakeSsh({"n1": FakeMachine({}), "new": FakeMachine({})})
-    ssh.programs.append(run)
-    return list(system.warnings(ssh, N1, [NEW], known, update="scaler adopt --refresh --reference n1"))
-
-
-def write(directory: Path, files: dict[str, str]) -> None:
-    for path, text in files.items():
-        (directory / path).parent.mkdir(parents=True, exist_ok=True)
-        (directory / path).write_text(text)
-        (directory / path).chmod(0o644)
 
 
 def test_a_host_that_differs_only_in_what_each_host_has_of_its_own_gets_no_warning(tmp_path: Path) -> None:
