@@ -1,10 +1,11 @@
-"""Download packages from this machine's apt sources without changing its apt configuration."""
+"""Download Debian's packages without changing this machine's apt configuration."""
 
 from __future__ import annotations
 
 import re
+import shutil
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
 
 ETC = Path("/etc/apt")
 OS_RELEASE = Path("/etc/os-release")
+KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
+RELEASE = "bookworm"
 
 _ONE_LINE = re.compile(r"deb\s+(?:\[(?P<options>[^\]]*)\]\s+)?(?P<uri>\S+)\s+(?P<suite>\S+)\s+(?P<components>.+)")
 
@@ -64,10 +67,11 @@ def parse_list(text: str) -> list[Source]:
 
 
 def debian_sources(release: str, *, etc: Path = ETC, os_release: Path = OS_RELEASE) -> list[Source]:
-    """Return this machine's Debian sources, with its own release replaced by ``release``."""
-    own = re.search(r'(?m)^VERSION_CODENAME="?([\w-]+)', os_release.read_text())
-    codename = own[1] if own else release
-    suites = {codename: release} | {f"{codename}-{part}": f"{release}-{part}" for part in ("updates", "security")}
+    """Return the sources of Debian's ``release``: this machine's Debian mirrors, or else the default ones."""
+    system = dict(re.findall(r'(?m)^(\w+)="?([\w-]+)', os_release.read_text()))
+    # The mirrors of Ubuntu's own release do not have Debian.
+    own = system.get("VERSION_CODENAME", release) if system.get("ID") == "debian" else release
+    suites = {name + part: release + part for name in (own, RELEASE) for part in ("", "-updates", "-security")}
     found = []
     for path in sorted([etc / "sources.list", *(etc / "sources.list.d").glob("*")]):
         parse = {".sources": parse_deb822, ".list": parse_list}.get(path.suffix)
@@ -77,12 +81,22 @@ def debian_sources(release: str, *, etc: Path = ETC, os_release: Path = OS_RELEA
             debians = not source.signed_by or "debian" in source.signed_by or "PGP" in source.signed_by
             if wanted and "main" in source.components and debians:
                 found.append(Source(source.uris, wanted, ("main",), source.signed_by))
-    if not found:
+    return found or _default_sources(release)
+
+
+def _default_sources(release: str) -> list[Source]:
+    """Return the sources that mmdebstrap takes if it is given none. It is stopped before it contacts them."""
+    if not (KEYRING.exists() and shutil.which("mmdebstrap")):
         raise LabError(
-            f"no Debian mirror for {release} in this machine's apt sources ({etc})",
-            hint="the lab needs a Debian machine, or one whose apt sources name a Debian mirror",
+            f"no Debian mirror for {release} in this machine's apt sources, and the default one needs two packages",
+            hint="apt install debian-archive-keyring mmdebstrap",
         )
-    return found
+    hook = '--setup-hook=cat "$1/etc/apt/sources.list" >&2; false'
+    argv = ["mmdebstrap", "--mode=chrootless", "--variant=extract", "--skip=check", hook, release, "/dev/null"]
+    printed = run(argv, check=False).err
+    if not (found := parse_list(printed)):
+        raise LabError(f"mmdebstrap names no mirror of {release}: {printed}", hint=f"add a Debian mirror to {ETC}")
+    return [replace(source, signed_by=str(KEYRING)) for source in found]
 
 
 def render_deb822(sources: list[Source], types: str = "deb") -> str:
@@ -99,7 +113,6 @@ def render_deb822(sources: list[Source], types: str = "deb") -> str:
     return "\n".join(stanzas)
 
 
-RELEASE = "bookworm"
 DOWNLOAD_SECONDS = 900
 HINT = "see whether `apt-get update` works on this machine"
 

@@ -173,7 +173,7 @@ def ensure_base(cache: Path, release: str, progress: Callable[[str], None]) -> P
     """Build the image of the containers unless it exists."""
 
     def build(rootfs: Path) -> None:
-        progress(f"building the hosts' base image, Debian {release}, from this machine's mirror (once, about a minute)")
+        progress(f"building the hosts' base image, Debian {release} (once, about a minute)")
         hooks = [f"--essential-hook={hook}" for hook in _NO_DAEMONS]
         bootstrap(rootfs, release, _PACKAGES.split(), "--variant=minbase", *hooks)
         configure(rootfs, _REMOVED, _FILES)

@@ -12,7 +12,7 @@ from filelock import FileLock, Timeout
 
 from scaler.errors import LabError
 from scaler.gateways.parallel import Threads
-from scaler.lab import cgroups, network, record
+from scaler.lab import cgroups, network, privileges, record
 from scaler.lab.base import RELEASES, ensure_base
 from scaler.lab.disk import Disk, mounts_below, share, unmount_below, wait_for_loops
 from scaler.lab.host import NspawnHost
@@ -220,6 +220,8 @@ def require_tools(*, vms: bool = False) -> None:
     needs = _NEEDS | ({QEMU: "qemu-system-x86"} if vms else {})
     if missing := sorted({package for program, package in needs.items() if shutil.which(program) is None}):
         raise LabError(f"not installed on this machine: {', '.join(missing)}", hint=f"apt install {' '.join(missing)}")
+    if reason := privileges.lacking():
+        raise LabError(f"no lab can run here: {reason}", hint="use a virtual machine, or a privileged container")
 
 
 @contextlib.contextmanager

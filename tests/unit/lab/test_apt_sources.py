@@ -1,10 +1,12 @@
 from __future__ import annotations
 
+import shutil
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.errors import LabError
+from scaler.lab import apt
 from scaler.lab.apt import Source, debian_sources, parse_deb822, parse_list, render_deb822
 
 if TYPE_CHECKING:
@@ -82,14 +84,35 @@ def test_only_debians_own_main_is_taken(machine: Path) -> None:
 
 
 def test_another_release_of_the_machine_is_replaced(machine: Path) -> None:
-    (machine / "os-release").write_text("VERSION_CODENAME=trixie\n")
+    (machine / "os-release").write_text("ID=debian\nVERSION_CODENAME=trixie\n")
     (machine / "sources.list").write_text("deb http://mirror.test/debian trixie-updates main\n")
     assert sources(machine)[0].suites == ("bookworm-updates",)
 
 
-def test_a_machine_without_a_debian_mirror_is_refused(machine: Path) -> None:
-    with pytest.raises(LabError, match="no Debian mirror"):
-        sources(machine)
+@pytest.fixture
+def ubuntu(machine: Path) -> Path:
+    (machine / "os-release").write_text("ID=ubuntu\nID_LIKE=debian\nVERSION_CODENAME=noble\n")
+    (machine / "sources.list").write_text("deb http://mirror.test/ubuntu noble main\n")
+    return machine
+
+
+@pytest.mark.parametrize("release", ["bookworm", "trixie"])
+def test_ubuntu_takes_a_debian_mirror_of_its_sources(ubuntu: Path, release: str) -> None:
+    (ubuntu / "sources.list.d" / "debian.list").write_text("deb http://mirror.test/debian bookworm main\n")
+    assert sources(ubuntu, release) == [Source("http://mirror.test/debian", (release,), ("main",))]
+
+
+@pytest.mark.skipif(not (shutil.which("mmdebstrap") and apt.KEYRING.exists()), reason="mmdebstrap is not installed")
+def test_without_one_it_takes_the_default_mirror_with_debians_keys(ubuntu: Path) -> None:
+    first, *_ = sources(ubuntu)
+    assert (first.uris.endswith("/debian"), first.suites, first.signed_by) == (True, ("bookworm",), str(apt.KEYRING))
+
+
+def test_without_debians_keys_it_is_refused(ubuntu: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(apt, "KEYRING", ubuntu / "missing.gpg")
+    with pytest.raises(LabError, match="no Debian mirror") as raised:
+        sources(ubuntu)
+    assert "debian-archive-keyring" in raised.value.hint
 
 
 def test_what_is_written_is_read_again() -> None:
