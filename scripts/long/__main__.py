@@ -1,41 +1,68 @@
-"""Run the parts that have not passed on this commit, and print the table of all selected parts."""
+"""Run the long tests that have not passed on this commit, and print the table of all selected parts."""
 
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from datetime import UTC, datetime
 from pathlib import Path
 from queue import SimpleQueue
+from tempfile import NamedTemporaryFile
 
 from scaler.gateways.local.places import cache_dir
-from scripts.long import parts, results, table
+from scripts.long import parts, results, selection, table
+from scripts.long.selection import LongTest
 
 _UNCOMMITTED = "modified"
+_PYTEST = (sys.executable, "-m", "pytest", "--rootdir=.", "-m", "long or sampled", "-p", "scripts.long.plugin")
 
 
 def main() -> int:
     """Return 0 if all selected parts have passed."""
+    week = datetime.now(UTC).isocalendar().week
     parser = argparse.ArgumentParser(prog="make long", description=__doc__)
     parser.add_argument("part", nargs="*", help="a part, or one file of it: verify is test_verify.py")
     parser.add_argument("--since", default="HEAD", help="also count results of this commit and of later ones")
     parser.add_argument("--again", action="store_true", help="also run what has passed")
     parser.add_argument("--jobs", type=int, choices=(0, 1, 2), default=2, help="parts at a time; 0 prints the table")
+    parser.add_argument("--all", action="store_true", help="run every layout and version of each scenario")
+    parser.add_argument("--turn", type=int, default=week, help="selects the variants; by default the week's number")
     options = parser.parse_args()
     try:
         selected = parts.select(parts.find(Path("tests")), options.part)
         directories = _directories(options.since)
+        every = _collect(selected)
     except LookupError as error:
         parser.error(str(error))
+    tests = every if options.all else selection.in_turn(every, options.turn, directories)
     if options.jobs:
-        waiting = [_without_passed(part, [] if options.again else directories) for part in selected]
+        waiting = tests if options.again else selection.waiting(tests, directories)
         with suppress(KeyboardInterrupt):
-            _run_all([part for part in waiting if part.files], directories, options.jobs)
-    _print(table.render(selected, directories))
-    return int(any(_without_passed(part, directories).files for part in selected))
+            for jobs, alone in ((options.jobs, False), (1, True)):
+                _run_all(_by_part(selected, [test for test in waiting if test.alone == alone]), directories[0], jobs)
+    _print(table.render(_by_part(selected, tests), directories))
+    if left_out := len(every) - len(tests):
+        _print(f"TURN={options.turn} leaves out {left_out} tests of other variants; ALL=1 runs them too.")
+    return int(bool(selection.waiting(tests, directories)))
+
+
+def _collect(selected: list[parts.Part]) -> list[LongTest]:
+    files = [str(file) for part in selected for file in part.files]
+    with NamedTemporaryFile() as listing:
+        argv = [*_PYTEST, "--collect-only", "-qq", f"--listing={listing.name}", *files]
+        done = subprocess.run(argv, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise LookupError(f"pytest cannot collect the tests:\n{done.stdout}{done.stderr}")
+        return [LongTest(*fields) for fields in json.load(listing)]
+
+
+def _by_part(selected: list[parts.Part], tests: list[LongTest]) -> dict[str, list[LongTest]]:
+    return {part.name: own for part in selected if (own := [test for test in tests if test.file in part.files])}
 
 
 def _directories(since: str) -> list[Path]:
@@ -46,7 +73,7 @@ def _directories(since: str) -> list[Path]:
     commits = [*_git("rev-list", "--ancestry-path", f"{first}..HEAD").split(), first]
     directories = [cache_dir() / "long" / commit for commit in commits]
     if not _git("status", "--porcelain"):
-        return directories
+        return [directories[0], *filter(Path.is_dir, directories[1:])]
     _print("The checkout has uncommitted changes: results are not remembered.")
     scratch = Path("cache", "long", _UNCOMMITTED).absolute()
     for stale in scratch.glob("*.json"):
@@ -61,41 +88,37 @@ def _git(*argv: str) -> str:
     return done.stdout.strip()
 
 
-def _without_passed(part: parts.Part, directories: list[Path]) -> parts.Part:
-    left = [file for file in part.files if not (found := results.latest(directories, file)) or found[1].failed]
-    return part._replace(files=tuple(left))
-
-
-def _run_all(waiting: list[parts.Part], directories: list[Path], jobs: int) -> None:
-    directories[0].mkdir(parents=True, exist_ok=True)
+def _run_all(waiting: dict[str, list[LongTest]], directory: Path, jobs: int) -> None:
+    directory.mkdir(parents=True, exist_ok=True)
     labs: SimpleQueue[str] = SimpleQueue()
     for number in range(1, jobs + 1):
         labs.put(f"{os.environ.get('SCALER_TEST_LAB', 'long')}{number}")
 
-    def run(part: parts.Part) -> None:
+    def run(part: str) -> None:
         lab = labs.get()
         try:
-            _run(part, lab, directories[0])
+            _run(part, waiting[part], lab, directory)
         finally:
             labs.put(lab)
 
     # After Ctrl-C, the pool starts no further part, and waits until the running ones have removed their labs.
-    for at_once, alone in ((jobs, False), (1, True)):
-        with ThreadPoolExecutor(at_once) as pool:
-            list(pool.map(run, [part for part in waiting if part.alone == alone]))
+    with ThreadPoolExecutor(jobs) as pool:
+        list(pool.map(run, waiting))
 
 
-def _run(part: parts.Part, lab: str, directory: Path) -> None:
-    log = directory / f"{part.name}.log"
-    for file in part.files:
-        results.path_of(directory, file).unlink(missing_ok=True)
-    _print(f"{part.name}: started, log in {log}")
-    argv = [sys.executable, "-m", "pytest", "-v", "-m", "long", "--durations=15", *map(str, part.files)]
-    argv += ["-p", results.__name__, f"--long-results={directory}"]
+def _run(part: str, tests: list[LongTest], lab: str, directory: Path) -> None:
+    name = f"{part}-alone" if tests[0].alone else part
+    log, listing = directory / f"{name}.log", directory / f"{name}.tests"
+    listing.write_text(json.dumps([test.nodeid for test in tests]))
+    # If pytest dies, no earlier result may count.
+    for test in tests:
+        results.save(directory, test.nodeid, results.Result())
+    _print(f"{name}: started, log in {log}")
+    argv = [*_PYTEST, "-v", "--durations=15", f"--listing={listing}", *sorted({str(test.file) for test in tests})]
     with log.open("w") as output:
         environment = {**os.environ, "SCALER_TEST_LAB": lab}
         subprocess.run(argv, stdout=output, stderr=subprocess.STDOUT, env=environment, check=False)
-    _print(f"{part.name}: {table.outcome(part, [directory])}")
+    _print(f"{name}: {table.outcome(tests, [directory])}")
 
 
 def _print(text: str) -> None:

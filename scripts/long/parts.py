@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
     from pathlib import Path
 
 # Files that use the same cluster. Any other file of tests/lab is a part by itself.
@@ -17,16 +18,15 @@ MERGED = {
     "automation": "autoscaler certs_job cloud_pools externalgrpc next_spare power renewal standby",
     "inspection": "benchmark many_hosts status verify",
     "second_lab": "cluster_history cronjob lint reboot",
-    "masters": "api_clients lost_load_balancer master_faults masters_grow",
+    "masters": "api_clients leader_leaves lost_load_balancer master_faults masters_grow",
 }
 
 
 class Part(NamedTuple):
-    """Files of tests that run together; with ``alone``, no other part runs beside them."""
+    """Files of tests that run together."""
 
     name: str
     files: tuple[Path, ...]
-    alone: bool
 
 
 def name_of(file: Path) -> str:
@@ -39,10 +39,10 @@ def find(tests: Path) -> list[Part]:
     merged = {name: part for part, names in MERGED.items() for name in names.split()}
     files: dict[str, list[Path]] = {}
     for file in sorted(tests.rglob("test_*.py")):
-        if _has_marker(file, "long"):
+        if re.search(r"mark\.(long|sampled)", file.read_text(encoding="utf-8")):
             directory, name = file.relative_to(tests).parts[0], name_of(file)
             files.setdefault(merged.get(name, name) if directory == "lab" else directory, []).append(file)
-    return [_part(name, found) for name, found in sorted(files.items())]
+    return [Part(name, tuple(found)) for name, found in sorted(files.items())]
 
 
 def select(parts: Sequence[Part], names: Sequence[str]) -> list[Part]:
@@ -54,13 +54,4 @@ def select(parts: Sequence[Part], names: Sequence[str]) -> list[Part]:
             raise LookupError(f"there is no part {name}; the parts are: {' '.join(part.name for part in parts)}")
         for part, file in found:
             selected.setdefault(part.name, []).append(file)
-    return [_part(name, set(files)) for name, files in selected.items()] if names else list(parts)
-
-
-def _part(name: str, files: Iterable[Path]) -> Part:
-    ordered = tuple(sorted(files))
-    return Part(name, ordered, alone=any(_has_marker(file, "alone") for file in ordered))
-
-
-def _has_marker(file: Path, marker: str) -> bool:
-    return f"mark.{marker}" in file.read_text(encoding="utf-8")
+    return [Part(name, tuple(sorted(set(files)))) for name, files in selected.items()] if names else list(parts)

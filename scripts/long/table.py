@@ -8,37 +8,36 @@ from scripts.long import results
 from scripts.long.parts import name_of
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from scripts.long.parts import Part
+    from scripts.long.selection import LongTest
 
 
-def outcome(part: Part, directories: Sequence[Path]) -> str:
-    """Return "passed", or the files of ``part`` that failed or have not run."""
-    found = {name_of(file): results.latest(directories, file) for file in part.files}
-    groups = {
-        "failed": [name for name, each in found.items() if each and each[1].failed],
-        "not run": [name for name, each in found.items() if not each],
-    }
+def outcome(tests: Sequence[LongTest], directories: Sequence[Path]) -> str:
+    """Return "passed", or the files of those ``tests`` that failed or have not run."""
+    found = [(name_of(test.file), results.latest(directories, test.nodeid).outcome) for test in tests]
+    groups = {word: [name for name, each in found if each == word] for word in ("failed", "not run")}
     words = [
-        word if len(names) == len(found) else f"{word}: {' '.join(names)}" for word, names in groups.items() if names
+        word if len(names) == len(found) else f"{word}: {' '.join(sorted(set(names)))}"
+        for word, names in groups.items()
+        if names
     ]
     return "; ".join(words) or "passed"
 
 
-def render(parts: Sequence[Part], directories: Sequence[Path]) -> str:
+def render(parts: Mapping[str, Sequence[LongTest]], directories: Sequence[Path]) -> str:
     """Return the latest results of ``parts`` in ``directories``, as a table in Markdown."""
     rows: list[tuple[str, ...]] = [("part", "tests passed", "skipped", "minutes", "commit", "result")]
-    for part in parts:
-        found = [each for file in part.files if (each := results.latest(directories, file))]
+    for name, tests in parts.items():
+        found = [each for test in tests if (each := results.latest(directories, test.nodeid)).seconds]
         figures = (
-            str(sum(result.passed for _, result in found)),
-            str(sum(result.skipped for _, result in found)),
-            f"{sum(result.seconds for _, result in found) / 60:.1f}",
-            " ".join(sorted({commit[:8] for commit, _ in found})),
+            str(sum(result.outcome == "passed" for result in found)),
+            str(sum(result.outcome == "skipped" for result in found)),
+            f"{sum(result.seconds for result in found) / 60:.1f}",
+            " ".join(sorted({result.commit[:8] for result in found})),
         )
-        rows.append((part.name, *(figure if found else "" for figure in figures), outcome(part, directories)))
+        rows.append((name, *(figure if found else "" for figure in figures), outcome(tests, directories)))
     widths = [*(max(len(row[column]) for row in rows) for column in range(5)), len("result")]
     lines = [" | ".join(map(str.ljust, row, widths)) for row in rows]
     lines.insert(1, " | ".join("-" * width for width in widths))
