@@ -1,66 +1,115 @@
 # Two commands matter: `make demo` shows the main job, `make test` passes every test. Both install what they need.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
-PYTHON ?= python3
+# The system's Python, unless it is too old: users have that one, and it is faster than most self-built ones.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import tomllib' 2>/dev/null && echo /usr/bin/python3 || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 NEWEST := cache/newest
 DOCS := cache/docs
+LINTED := cache/linted
+REPORTS := cache/demo
 LAB := demo
+BUDGET ?= 60
 MINUTES ?= 10
 # Releases of Python, each with one of ansible-core, beside those of .venv.
 CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22
 # A unit test that hangs fails after five minutes, with the stacks of its threads.
-UNITS := tests -n 2 -m "not ansible and not lab and not cloud and not long" -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
+NO_HANG := -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
+UNITS := tests -n 2 --dist worksteal -m "not ansible and not lab and not cloud and not long" $(NO_HANG)
+# What make check selects from.
+CHECKS := tests -n 2 --dist loadscope -m "not lab and not api_server and not long" $(NO_HANG)
+LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(ALL),--all)
 # The tests start thousands of Python processes: without bytecode each of them compiles scaler and its libraries again.
 unexport PYTHONDONTWRITEBYTECODE
+# Some libraries behave differently in CI; the tests should not.
+unexport CI
 
 # What the lab and the tests take from Debian: programs that make hosts, and what builds theirs where none are downloaded.
 PACKAGES := git mmdebstrap systemd-container iproute2 iptables ipset nftables e2fsprogs openssh-client util-linux mount procps \
-    golang-go gcc libc6-dev libseccomp-dev python3-venv git
+    golang-go gcc libc6-dev libseccomp-dev python3-venv debian-archive-keyring
 # What the build of Kubernetes 1.20 takes besides.
 OLD := dpkg-dev golang-github-modern-go-reflect2-dev
 
-.PHONY: demo test check types roles bench long parts versions soak newest controllers lock format reference docs clean packages
+# Why this machine cannot run a lab. That is known before anything is installed.
+ifneq ($(filter demo test,$(MAKECMDGOALS)),)
+export NO_LAB := $(shell $(PYTHON) -B -m scripts.machine $(MAKECMDGOALS) || echo "$(PYTHON) cannot check this machine")
+endif
+HOW := For real hosts, run this as root on Debian 12 or newer, for example in a virtual machine.
+SIMULATED := The hosts are simulated, because $(NO_LAB). $(HOW)
+LEFT_OUT := All tests on the lab's hosts are left out, because $(NO_LAB). $(HOW)
+ifneq ($(NO_LAB),)
+$(if $(and $(CI),$(filter test,$(MAKECMDGOALS))),$(error CI needs a lab, but $(NO_LAB)))
+$(info $(if $(filter demo,$(MAKECMDGOALS)),$(SIMULATED),$(LEFT_OUT)))
+export SIMULATED LEFT_OUT
+endif
+
+.PHONY: demo test check lint style types durations bench long parts versions soak newest controllers lock format reference docs clean packages
 .DELETE_ON_ERROR:
 
 help:
 	@sed -n 's/^## //p' Makefile
 
-## make demo    a lab cluster on this machine, two workers added at once, pods on them (takes root)
-demo: $(BIN)/.installed packages
+## make demo    a cluster on this machine gets two workers and two masters; simulated where no lab can run
+demo: $(BIN)/.installed $(if $(NO_LAB),,packages)
+ifeq ($(NO_LAB),)
 	@scripts/demo.sh $(BIN)/scaler $(LAB)
+else
+	@$(BIN)/python -m scripts.simulated_demo $(REPORTS)
+	@echo; echo Open the reports in a browser: $(REPORTS)/*.html
+	@echo "$$SIMULATED"
+endif
 
-## make test    every flow: linters, units, clouds on loopback, and the lab's real hosts (takes root)
+## make test    the gate: linters, units, clouds on loopback, and each flow on the lab's hosts where a lab can run
 test: PACKAGES += zsh ipmitool iputils-ping
-test: packages check
+test: $(BIN)/.installed $(if $(NO_LAB),,packages)
+	@rm -rf $(LINTED)
+	@$(MAKE) --no-print-directory --jobs=2 lint
+	$(BIN)/python -m pytest $(UNITS)
+ifeq ($(NO_LAB),)
 	$(BIN)/python -m pytest tests/lab -m "alone and not long" --durations=5
 	$(BIN)/python -m pytest tests -m "(ansible or cloud or lab) and not alone and not long" -n 2 --dist loadscope --durations=15
+else
+	$(BIN)/python -m pytest tests -m "(ansible or cloud) and not lab and not long" -n 2 --dist loadscope
+	@echo "$$LEFT_OUT Other skipped tests are listed above, with their reasons."
+endif
 
-## make check   linters, types, unit tests: for every commit
+## make check   for each commit: linters, types, quick tests, and slower ones of what changed; SINCE=COMMIT BUDGET=SECONDS
 check: $(BIN)/.installed
-	$(BIN)/ruff format --check .
-	$(BIN)/ruff check .
-	$(BIN)/lint-imports --no-cache
-	$(BIN)/yamllint .
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync types roles
-	$(BIN)/python -m pytest $(UNITS)
+	@$(MAKE) --no-print-directory --jobs=2 lint
+	$(BIN)/python -m pytest -q $(CHECKS) -p scripts.check.selection --budget=$(BUDGET) $(SINCE:%=--since=%)
 
-# The two slowest linters, beside each other.
+## make durations  record which tests are too slow for each make check
+durations: $(BIN)/.installed
+	$(BIN)/python -m pytest -q $(CHECKS) -p scripts.check.durations
+
+lint: types style $(LINTED)/yaml $(LINTED)/roles
+
 types: $(BIN)/.installed
 	$(BIN)/mypy
 
-roles: $(BIN)/.installed
-	ANSIBLE_ROLES_PATH=playbooks/roles $(BIN)/ansible-lint --offline --profile production playbooks
+style: $(BIN)/.installed
+	$(BIN)/ruff format --check .
+	$(BIN)/ruff check .
+	$(BIN)/lint-imports --cache-dir $(LINTED)/imports
 
-## make long    every other scenario that has not passed on this commit; PART="verify jobs" SINCE=COMMIT AGAIN=1 JOBS=1 (takes root)
+# These two have no cache: they run if one of their files is newer than their last success.
+$(LINTED)/yaml: $(BIN)/.installed $(wildcard .yamllint* $(shell git ls-files -co --exclude-standard '*.yml' '*.yaml' 2>/dev/null))
+	$(BIN)/yamllint .
+	@mkdir -p $(@D) && touch $@
+
+$(LINTED)/roles: $(BIN)/.installed $(wildcard .ansible-lint* $(shell find playbooks -name __pycache__ -prune -o -print))
+	ANSIBLE_ROLES_PATH=playbooks/roles $(BIN)/ansible-lint --offline --profile production playbooks
+	@mkdir -p $(@D) && touch $@
+
+## make long    the other scenarios that have not passed on this commit; PART="verify jobs" ALL=1 SINCE=COMMIT (takes root)
 long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
 long: $(BIN)/.installed packages
-	$(BIN)/python -m scripts.long $(PART) $(SINCE:%=--since=%) $(JOBS:%=--jobs=%) $(if $(AGAIN),--again)
+	$(BIN)/python -m scripts.long $(LONG) $(JOBS:%=--jobs=%) $(if $(AGAIN),--again)
 
 ## make parts   the parts of make long, with their results on this commit, or SINCE=COMMIT
 parts: $(BIN)/.installed
-	@$(BIN)/python -m scripts.long $(PART) $(SINCE:%=--since=%) --jobs=0 || [ $$? = 1 ]
+	@$(BIN)/python -m scripts.long $(LONG) --jobs=0 || [ $$? = 1 ]
 
 ## make versions  the main flows on Kubernetes 1.20, 1.30, 1.34 and the newest, or on RELEASES="1.33 1.35.2" (takes root)
 versions: PACKAGES += $(OLD)

@@ -16,7 +16,8 @@ step() {
     "$scaler" "$@"
 }
 
-step lab up --name "$lab" --masters 3 --loadbalancers 2 --vip --workers 3
+release=$("$(dirname "$scaler")/python" -m scripts.demo_options "$lab")
+step lab up --name "$lab" --masters 3 --loadbalancers 2 --vip --workers 3 ${release:+"$release"}
 if [ "$("$scaler" kubectl --cluster "$lab" -- get --raw /readyz 2>/dev/null || true)" != ok ]; then
     step init --cluster "$lab" --yes
 fi

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from tests.servers.kubernetes import ApiServer
 
 JsonObject = dict[str, Any]
-pytestmark = pytest.mark.cloud
+pytestmark = [pytest.mark.cloud, pytest.mark.api_server]
 
 DRIVER = calico.DRIVER
 KINDS = {

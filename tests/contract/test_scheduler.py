@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = pytest.mark.cloud
+pytestmark = [pytest.mark.cloud, pytest.mark.api_server]
 
 GPU = "example.test/gpu"
 DEDICATED = {"key": "dedicated", "value": "db", "effect": "NoSchedule"}

@@ -23,8 +23,8 @@ _ISSUED: dict[object, dict[str, bytes]] = {}
 class WholeCluster(CertifiedCluster):
     """Has two load balancers, and w1 to w3 of the pool ``web`` with a pod each; w4, w5, and m6 or e6 are on standby."""
 
-    def __init__(self, directory: Path, *, masters: int = 3, etcd: int = 0) -> None:
-        standby = ("w4", "w5", "e6" if etcd else "m6")
+    def __init__(self, directory: Path, *, masters: int = 3, etcd: int = 0, standby: tuple[str, ...] = ()) -> None:
+        standby = standby or ("w4", "w5", "e6" if etcd else "m6")
         super().__init__(
             directory,
             *standby,

@@ -133,6 +133,12 @@ class Cluster:
         assert done.out, done.err
         return done.status, json.loads(done.out)
 
+    def does(self, verb: str, *argv: str) -> Any:
+        """Make a change that must succeed; return its data."""
+        code, envelope = self.change(verb, *argv)
+        assert code == 0, envelope
+        return envelope["data"]
+
     def have_workers(self, *names: str, leaving: tuple[str, ...] = ()) -> None:
         """Let exactly ``names`` be nodes beside the masters, by scaler itself; ``leaving`` is said to those that go."""
         # A test may have added a host under another name.

@@ -15,7 +15,6 @@ from tests.lab.conftest import FRONTED, Cluster
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from tests.lab.conftest import Cluster
 
 ETCDCTL = [
     "env",
@@ -57,11 +56,11 @@ def endpoints(cluster: Cluster) -> list[str]:
 
 def lead(cluster: Cluster, name: str) -> None:
     """Make ``name`` etcd's leader."""
-    wanted = members(cluster)[name]["ID"]
+    wanted = members(cluster, on=name)[name]["ID"]
 
     def leads() -> bool:
-        now = etcdctl(cluster, "endpoint", "status")[0]["Status"]["leader"]
-        on = next(called for called, member in members(cluster).items() if member["ID"] == now)
+        now = etcdctl(cluster, "endpoint", "status", on=name)[0]["Status"]["leader"]
+        on = next(called for called, member in members(cluster, on=name).items() if member["ID"] == now)
         if on != name:
             etcdctl(cluster, "move-leader", f"{wanted:x}", on=on, check=False)
         return on == name

@@ -19,7 +19,7 @@ from tests.released.shape import assert_keeps
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.rotating("cluster")]
 
 ROUTES = "/etc/systemd/system/node-routes.service"
 BALANCER = "/etc/kube-lb/conf/kube-lb.conf"

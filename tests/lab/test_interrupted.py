@@ -335,7 +335,6 @@ def test_a_second_interruption_aborts_the_run_and_releases_its_lease(cluster: Cl
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
-@pytest.mark.long
 def test_a_killed_run_is_rolled_back_and_its_host_is_as_before(cluster: Cluster) -> None:
     before = cluster.tree("n1")
     kill_at(cluster, "join_verified")

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 # It keeps three masters busy for a long time: on two cores, the health checks of a second cluster time out.
-pytestmark = [pytest.mark.long, pytest.mark.alone]
+pytestmark = [pytest.mark.long, pytest.mark.alone, pytest.mark.rotating("seen")]
 
 NAME = "killed"
 UP = ("--vip", "--loadbalancers", "2", "--masters", "3", "--workers", "1")

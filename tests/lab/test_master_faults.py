@@ -43,7 +43,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.alone]
 MIB = 1 << 20
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def masters(fronted: Cluster) -> Masters:
     return Masters(fronted)
 

@@ -19,7 +19,7 @@ from tests.lab.releases import extract, start, unfinished
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("release")]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "released"
 RELEASES = ("6564a39", "4fe46c8")

@@ -1,4 +1,4 @@
-"""A cluster with one master gets a VIP and two more masters, and survives the loss of the first master.
+"""A cluster with one master gets a VIP and two more masters, survives the loss of the first, and shrinks again.
 
 Each cluster is built once; its tests run in the order of this file.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 import base64
 import json
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
@@ -17,20 +18,19 @@ from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from tests.lab import foreign
-from tests.lab.conftest import SCALER, create_hosts, keep_labs
+from tests.lab.conftest import SCALER, Cluster, create_hosts, keep_labs
 from tests.lab.endpoints import AGENT, MASTERS, NAME, WITHOUT_BALANCER, WORKERS, MovingCluster, own_cluster
 from tests.lab.judge import assert_cluster_works
-from tests.lab.masters import differences, equal
+from tests.lab.masters import differences, equal, lead, voters
 from tests.lab.releases import extract, start
 from tests.lab.writing import SELDOM, writing
 from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
 # Beside a second cluster with three masters on two cores, Keepalived's checks time out and the VIP moves.
-pytestmark = [pytest.mark.lab, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.alone, pytest.mark.rotating("kind")]
 
 RELEASE = "4fe46c8"
 # The issuer of hard-way is the URL of m1. The master of opt-kubernetes is a Node. kubeasz has local load balancers.
@@ -200,3 +200,21 @@ def test_the_lost_master_is_removed_and_no_pod_has_restarted(cluster: MovingClus
     # The bridge of the other layouts does not masquerade, nor does the release.
     if kind == "own":
         assert_cluster_works(cluster)
+
+
+def test_the_leader_leaves_with_the_vip_and_every_write_is_answered_within_a_second(
+    cluster: MovingCluster, kind: str
+) -> None:
+    if kind != "own":
+        pytest.skip("test_adopt_masters.py removes the leader of other layouts")
+    own = Cluster(cluster.where, Path(cluster.environment["SCALER_STATE_DIR"]), cluster.hosts)
+    (leaves,) = cluster.holders(cluster.vip)
+    (stays,) = {"m2", "m3"} - {leaves}
+    lead(own, leaves)
+    with writing(cluster.where, "leaves") as written:
+        removed = cluster.does("remove-master", leaves, "--yes")
+    assert written.clean, written.figures
+    assert (removed["removed"], equal({"data": removed})) == ([leaves], True)
+    assert (voters(own, on=stays), cluster.holders(cluster.vip)) == ({stays}, [stays])
+    assert (set(own.nodes()), own.processes(leaves)) == ({stays, *WORKERS, "n3"}, {})
+    assert_cluster_works(cluster)

@@ -11,7 +11,7 @@ import pytest
 from scaler.model import versions
 from tests.lab.conftest import running_cluster
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating("release")]
 
 # All other tests run on the newest release, so only make versions names it.
 NEWEST = ".".join(map(str, versions.LAST))

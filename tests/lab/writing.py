@@ -18,6 +18,7 @@ from ruamel.yaml import YAML
 from scaler.facts.scripts.common import CERTIFICATE
 from scaler.gateways.trust import find_fault
 from scaler.lab import cgroups
+from tests.figures import FIGURES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -43,8 +44,6 @@ FULL = Pace(every=0.02, patience=1, per_connection=10)
 OFTEN = Pace(0.04, 1)
 # Where how long a write took does not count: leaves the processors to what is tried.
 SELDOM = Pace(0.1, 10)
-# The file with each writer's figures, printed at the end of the tests: a passing test shows nothing else.
-FIGURES = "SCALER_TEST_FIGURES"
 
 
 @dataclass

@@ -6,10 +6,9 @@ import json
 from typing import Any
 
 import pytest
-import typer.main
 
-from scaler.cli.main import app
 from tests.released.shape import RELEASES
+from tests.unit.cli.command_tree import ROOT
 
 COMMANDS = [
     pytest.param(name, options, id=f"{path.parent.name} {name}")
@@ -20,7 +19,7 @@ COMMANDS = [
 
 @pytest.mark.parametrize(("name", "options"), COMMANDS)
 def test_a_command_has_all_its_options(name: str, options: list[str]) -> None:
-    command: Any = typer.main.get_command(app)
+    command: Any = ROOT
     for word in name.split():
         command = command.commands[word]
     assert set(options) <= {option for each in command.params for option in (*each.opts, *each.secondary_opts)}

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import socket
 import ssl
 import subprocess
 import time
 from dataclasses import dataclass
+from functools import cache
 from typing import TYPE_CHECKING
 
 import httpx2 as httpx
+import pytest
 
+from scaler.errors import ScalerError
 from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose
@@ -40,9 +44,9 @@ class ApiServer:
 @contextlib.contextmanager
 def running(directory: Path) -> Iterator[ApiServer]:
     """Run an API server with its etcd in ``directory``; the store is filled first, which takes minutes once."""
-    store, architecture = cache_dir() / "store", architecture_here()
-    versions = {name: version for name, version in choose({}).items() if name in {"etcd", "kubernetes"}}
-    fill(store, versions, progress=logging.getLogger(__name__).info)
+    if reason := _fill_store():
+        (pytest.skip if os.environ.get("NO_LAB") else pytest.fail)(f"no API server can be built here: {reason}")
+    store, architecture, versions = cache_dir() / "store", architecture_here(), choose({})
     etcd = store / "etcd" / f"v{versions['etcd']}" / f"linux-{architecture}" / "etcd"
     binaries = store / "kubernetes" / f"v{versions['kubernetes']}" / f"linux-{architecture}"
     client, peer, secure = _ports(3)
@@ -77,6 +81,17 @@ def running(directory: Path) -> Iterator[ApiServer]:
         trust = ssl.create_default_context(cafile=str(authority))
         _must_answer(url, trust, process, directory / "api.log")
         yield ApiServer(url, binaries / "kubectl", _kubeconfig(directory, url, authority), ApiNodes(url, TOKEN, trust))
+
+
+@cache
+def _fill_store() -> str:
+    """Put etcd and Kubernetes into the store; return why that failed."""
+    versions = {name: version for name, version in choose({}).items() if name in {"etcd", "kubernetes"}}
+    try:
+        fill(cache_dir() / "store", versions, progress=logging.getLogger(__name__).info)
+    except ScalerError as e:
+        return e.message
+    return ""
 
 
 @contextlib.contextmanager

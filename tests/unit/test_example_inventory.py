@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -103,6 +104,7 @@ def test_what_is_set_has_no_default() -> None:
     assert not set(SET) & (set(_model_defaults()) | set(_role_defaults()))
 
 
+@cache
 def _defaults() -> dict[str, Any]:
     files = {
         "pki_dir": "pki",

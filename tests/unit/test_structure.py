@@ -41,3 +41,9 @@ def test_no_step_and_no_recipe_checks_whether_the_cluster_is_adopted() -> None:
     question = re.compile(rf"^(?! *(from |({names})=)).*\.({names})\b", re.MULTILINE)
     steps = {path: text for path, text in SOURCES.items() if path.parts[0] == "steps" or "recipes" in path.parts}
     assert [str(path) for path, text in steps.items() if question.search(text)] == []
+
+
+def test_nothing_imports_a_file_of_tests() -> None:
+    importing = re.compile(r"^ *(from|import) tests\b(.*|.*\([^)]*)\btest_", re.MULTILINE)
+    files = (ROOT.parent / "tests").rglob("*.py")
+    assert [str(path) for path in files if importing.search(path.read_text(encoding="utf-8"))] == []

@@ -14,8 +14,9 @@ from scaler.lab.tools import do
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+NEWEST = "1.34.3"
 # The builds that have run on the lab's hosts: their programs need no library of conda's.
-BUILDS = {("kubernetes", "1.23.6")}
+BUILDS = {("kubernetes", "1.23.6"), ("kubernetes", NEWEST)}
 
 
 def take(version: str, cache: Path, into: Path, *, progress: Callable[[str], None]) -> None:

@@ -13,7 +13,7 @@ from scaler.errors import IntegrityError, LabError, ScalerError
 from scaler.gateways.local import releases
 from scaler.gateways.local.process import ProcessError, run
 from scaler.lab import images
-from scaler.lab.apt import RELEASE, private_apt
+from scaler.lab.apt import private_apt
 from scaler.lab.components import COMPONENTS, LabComponent, conda, debian, go_modules
 from scaler.lab.leaf import is_complete, publish
 from scaler.lab.networks import calico, cilium, flannel
@@ -35,7 +35,7 @@ def architecture_here() -> str:
         found = run(["dpkg", "--print-architecture"]).out.strip()
     except ProcessError as e:
         raise LabError(
-            "this machine has no dpkg: the lab's hosts are made of Debian's packages", hint=f"use a Debian {RELEASE}"
+            "this machine has no dpkg: the lab's hosts are made of Debian's packages", hint="use Debian or Ubuntu"
         ) from e
     if found not in ARCHITECTURES:
         raise LabError(f"the lab supports {' and '.join(ARCHITECTURES)}, this machine is {found}")
@@ -67,6 +67,20 @@ def fill(store: Path, versions: Mapping[str, str], *, progress: Callable[[str], 
                     progress(f"{component.name} {version}: writing its images")
                     source = Path(go_modules.source_of(component.modules(version)[0], version, cache)["Dir"])
                     _PACKS[component.name](leaf, source, cache, architecture)
+
+
+def needs_no_build(store: Path, name: str, version: str) -> bool:
+    """Return whether the store has a component, or its release can be downloaded."""
+    architecture = architecture_here()
+    (component,) = (each for each in COMPONENTS if each.name == name)
+    if _is_there(store, component, version, architecture):
+        return True
+    release = releases.RELEASES[name]
+    try:
+        releases.fetch_digest(release.url(version, architecture, component.files(version)[0]), release)
+    except ScalerError:
+        return False
+    return True
 
 
 def _leaf(store: Path, name: str, version: str, architecture: str) -> Path:

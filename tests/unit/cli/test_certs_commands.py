@@ -328,6 +328,7 @@ def test_nothing_is_changed_with_a_wrong_clock_or_an_api_that_is_down_for_anothe
         *(pytest.param(days, argv, False, 1, marks=pytest.mark.long) for days in (7, -1) for argv in ((), ("--ca",))),
     ],
 )
+@pytest.mark.rotating("days", "argv", "again")
 def test_killed_at_each_event_the_renewal_is_resumed_to_the_same_end(
     build: Build, monkeypatch: pytest.MonkeyPatch, days: int, argv: tuple[str, ...], *, again: bool, stride: int
 ) -> None:

@@ -302,6 +302,7 @@ def call_at_each_event(monkeypatch: pytest.MonkeyPatch, tick: Callable[[], None]
     ("start", "stride"),
     [({}, 9), pytest.param({}, 1, marks=pytest.mark.long), pytest.param(ONE_BALANCER, 1, marks=pytest.mark.long)],
 )
+@pytest.mark.rotating("start", "then")
 def test_killed_at_each_event_the_move_is_resumed_or_rolled_back(
     build: Build, monkeypatch: pytest.MonkeyPatch, then: str, start: dict[str, Any], stride: int
 ) -> None:

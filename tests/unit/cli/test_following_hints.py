@@ -145,6 +145,7 @@ def cases() -> list[tuple[str, bool, str, str]]:
 
 
 @pytest.mark.parametrize("case", cases(), ids=lambda case: "-".join(map(str, case)))
+@pytest.mark.sampled(every=6)
 def test_the_hints_lead_to_a_plan(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, case: tuple[str, bool, str, str]
 ) -> None:

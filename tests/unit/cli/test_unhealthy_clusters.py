@@ -341,6 +341,7 @@ def has_effect(cluster: WholeCluster, effect: str) -> bool:
 
 
 @pytest.mark.parametrize("cell", cells(SELF_MANAGED), ids=name_of)
+@pytest.mark.sampled(every=6)
 def test_self_managed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cell: Cell) -> None:
     kinds: dict[str, Any] = {"set-endpoint": WholeMovingCluster, "upgrade": UpgradingCluster}
     kind = kinds.get(cell.command.split()[0], WholeCluster)

@@ -448,6 +448,7 @@ def test_a_managed_cluster_is_left_to_its_cloud(tmp_path: Path, monkeypatch: pyt
         pytest.param(("runs", "resume"), 1, marks=pytest.mark.long),
     ],
 )
+@pytest.mark.rotating("again")
 def test_killed_at_each_event_the_upgrade_is_resumed_to_the_same_end(
     build: Build, monkeypatch: pytest.MonkeyPatch, again: tuple[str, ...], stride: int
 ) -> None:

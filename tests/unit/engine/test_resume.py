@@ -175,6 +175,7 @@ def test_a_finished_change_has_nothing_to_do(place: Callable[[], Path]) -> None:
 
 
 @pytest.mark.parametrize("number", range(STEPS))
+@pytest.mark.sampled(every=4)
 def test_add_master_resumes_before_every_step_of_a_host(number: int, place: Callable[[], Path]) -> None:
     assert_resumes(third, [("step-intent", number)], place, by=resume)
 

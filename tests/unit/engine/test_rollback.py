@@ -51,6 +51,7 @@ def cluster(there: FakeControlPlane) -> dict[str, Any]:
 
 @pytest.mark.parametrize("done", [False, True])
 @pytest.mark.parametrize("name", [name for name in BEFORE if name != "member_promoted"])
+@pytest.mark.sampled(every=3)
 def test_before_the_promotion_all_hosts_are_rolled_back(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str, *, done: bool
 ) -> None:
@@ -92,6 +93,7 @@ def test_a_voting_member_stays_although_its_promotion_step_failed(
 # A step that fails before it acts leaves what the step before it leaves if that fails at its end.
 @pytest.mark.parametrize("done", [pytest.param(False, marks=pytest.mark.long), True])
 @pytest.mark.parametrize("name", AFTER)
+@pytest.mark.sampled(every=3)
 def test_after_the_promotion_all_stays_and_the_same_command_finishes_it(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str, *, done: bool
 ) -> None:

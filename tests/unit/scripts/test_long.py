@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,9 +12,9 @@ import pytest
 from scaler.gateways.local.process import Completed, run
 from scripts.long import parts
 
-TESTS = Path(__file__).parents[1]
+TESTS = Path(__file__).parents[2]
 # In two pieces, or this file would be a part.
-LONG, ALONE = "pytest.mark." + "long", "pytest.mark." + "alone"
+LONG, SAMPLED, ALONE = ("pytest.mark." + name for name in ("long", "sampled", "alone"))
 FILE = """
 import os, time, pytest
 from pathlib import Path
@@ -41,9 +42,9 @@ class Checkout:
     def events(self) -> Path:
         return self.root.parent / "events"
 
-    def add(self, name: str, body: str = "pass", marks: str = LONG) -> None:
+    def add(self, name: str, body: str = "pass", marks: str = LONG, more: str = "") -> None:
         text = FILE.format(name=name, body=body, marks=marks, events=self.events)
-        (self.root / f"tests/lab/test_{name}.py").write_text(text)
+        (self.root / f"tests/lab/test_{name}.py").write_text(text + more)
 
     def git(self, *argv: str) -> str:
         return run(["git", "-C", str(self.root), "-c", "user.name=test", "-c", "user.email=", *argv]).out.strip()
@@ -70,6 +71,10 @@ class Checkout:
     def noted(self) -> list[list[str]]:
         return [line.split() for line in self.events.read_text().splitlines()]
 
+    def words(self) -> list[str]:
+        """Return what the further tests of the files have noted."""
+        return [word for word, *_ in self.noted() if word not in {"start", "end"}]
+
     def started(self) -> list[str]:
         return sorted(name for word, name, *_ in self.noted() if word == "start")
 
@@ -90,11 +95,10 @@ def rows(done: Completed) -> dict[str, list[str]]:
 
 
 def test_every_long_test_is_in_exactly_one_part() -> None:
-    marked = [path for path in TESTS.rglob("*.py") if LONG in path.read_text(encoding="utf-8")]
+    marked = [path for path in TESTS.rglob("test_*.py") if re.search(f"{LONG}|{SAMPLED}", path.read_text("utf-8"))]
     found = parts.find(TESTS)
     assert sorted(file for part in found for file in part.files) == sorted(marked)
     names = {parts.name_of(path) for path in marked}
-    assert len(names) == len(marked)
     assert set(" ".join(parts.MERGED.values()).split()) <= names
     assert names.isdisjoint(part.name for part in found if len(part.files) > 1)
 
@@ -163,3 +167,45 @@ def test_unknown_parts_and_commits_are_refused_before_anything_runs(
     done = checkout.long(*argv)
     assert (done.status, checkout.started()) == (2, [])
     assert named in done.err
+
+
+def test_only_the_marked_test_of_a_file_runs_alone(checkout: Checkout) -> None:
+    checkout.add("a", "wait_for('start b')", more=f"@{ALONE}\ndef test_alone(): note('alone')")
+    checkout.add("b", "wait_for('start a')")
+    checkout.commit()
+    assert (checkout.long().status, checkout.noted()[-1][0]) == (0, "alone")
+
+
+SEQUENCES = """
+@pytest.fixture(scope="module", params="xyz")
+def layout(request): return request.param
+def test_first(layout): note(layout + "1")
+def test_second(layout): note(layout + "2"); assert layout != "z"
+def test_third(layout): note(layout + "3")
+"""
+
+
+def test_a_failed_test_runs_again_with_only_those_before_it_on_its_cluster(checkout: Checkout) -> None:
+    checkout.add("a", more=SEQUENCES)
+    checkout.commit()
+    checkout.long()
+    done = checkout.long()
+    assert (done.status, checkout.started(), checkout.words(), rows(done)["a"][0]) == (1, [], ["z1", "z2"], "9")
+
+
+def test_layouts_take_turns_and_one_that_failed_stays(checkout: Checkout) -> None:
+    checkout.add("a", marks=f"{LONG}, pytest.mark.rotating('layout')", more=SEQUENCES)
+    checkout.commit()
+    done = checkout.long("--turn=4")
+    assert (done.status, checkout.started(), checkout.words()) == (0, ["a"], ["y1", "y2", "y3"])
+    assert "leaves out 6 tests" in done.out
+    assert (checkout.long("--all").status, checkout.words()) == (1, ["x1", "x2", "x3", "z1", "z2", "z3"])
+    assert (checkout.long("--turn=4").status, checkout.words()) == (1, ["z1", "z2"])
+
+
+def test_the_files_of_a_scenario_take_turns_unless_one_is_named(checkout: Checkout) -> None:
+    for name in "ab":
+        checkout.add(name, marks=f"{LONG}, pytest.mark.rotating(scenario='both')")
+    checkout.commit()
+    assert list(rows(checkout.long("--turn=1", "--jobs=0"))) == ["b"]
+    assert list(rows(checkout.long("a", "--turn=1", "--jobs=0"))) == ["a"]

@@ -70,6 +70,7 @@ def kill_at(moment: int | str, cluster: RestorableCluster, argv: list[str]) -> s
         *(pytest.param(case, resume, 1, marks=pytest.mark.long) for case in CASES for resume in (False, True)),
     ],
 )
+@pytest.mark.rotating("case", "resume")
 def test_killed_at_each_event_the_restore_is_finished(build: Build, case: str, stride: int, *, resume: bool) -> None:
     shape, dead, from_file, masters, members = CASES[case]
     for number in count(1, stride):

@@ -197,6 +197,7 @@ def broken(there: FakeControlPlane, number: int) -> Run:
 
 
 @pytest.mark.parametrize("number", range(1, STEPS_OF_A_MASTER))
+@pytest.mark.sampled(every=3)
 def test_a_master_is_reset_before_its_promotion_and_stays_after_it(there: FakeControlPlane, number: int) -> None:
     before = cluster(there)
     run = broken(there, number)

@@ -94,6 +94,7 @@ def assert_settled(managed: Managed, pool: str) -> None:
 
 @pytest.mark.parametrize("then", ["resume", "rollback"])
 @pytest.mark.parametrize("what", PLANS)
+@pytest.mark.sampled(every=2)
 def test_a_killed_replacement_ends_well(what: str, then: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     last_write = {"pool": ("delete", "web"), "node": ("remove-instances", "web")}[what]
     for number in count(1):
