@@ -26,5 +26,5 @@ jobs:
         with:
           python-version: "3.11"
       - run: sudo make packages PACKAGES=zsh
-      - run: make check
+      - run: make check BUDGET=600
       - run: make docs

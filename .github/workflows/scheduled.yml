@@ -57,7 +57,7 @@ jobs:
       fail-fast: false
       matrix:
         target: ${{ fromJSON(needs.targets.outputs.targets) }}
-    # The lab needs Debian 12, root, and a file system that can be a layer of an overlay.
+    # The lab needs root, and a file system that can be a layer of an overlay.
     container:
       image: debian:12
       options: --privileged --cgroupns=host --init

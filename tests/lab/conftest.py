@@ -306,6 +306,8 @@ ALONE = (
     "test_leader_leaves",
     "test_master_faults",
 )
+# These come last, and work on the worker that the first of them adds.
+ONE_WORKER = ("test_job", "test_reboot", "test_renewal", "test_upgrade", "test_routine")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -314,7 +316,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     def place(item: pytest.Item) -> int:
         if item.path.parent != Path(__file__).parent:
             return 0
-        return 1 + ALONE.index(item.path.stem) if item.path.stem in ALONE else 1 + len(ALONE)
+        order = [*ALONE, "others", *ONE_WORKER]
+        return 1 + order.index(item.path.stem if item.path.stem in order else "others")
 
     items.sort(key=place)
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
 @pytest.fixture(autouse=True)
@@ -30,7 +30,6 @@ def own_playbook(path: Path, task: str) -> Path:
     return path
 
 
-@pytest.mark.long
 def test_a_wrong_byte_on_the_way_changes_nothing(cluster: Cluster, tmp_path: Path) -> None:
     manifest = (cluster.where.inventory / "binaries.sha256").read_text().splitlines()
     kubelet = next(line.split()[0] for line in manifest if f"/v{cluster.kubernetes}/" in line and "/kubelet" in line)
@@ -44,7 +43,6 @@ def test_a_wrong_byte_on_the_way_changes_nothing(cluster: Cluster, tmp_path: Pat
     assert cluster.tree("n1") == before
 
 
-@pytest.mark.long
 def test_a_file_that_its_program_refuses_leaves_the_old_one(cluster: Cluster) -> None:
     before = cluster.tree("lb1"), cluster.processes("lb1")
     output = play(
@@ -56,7 +54,6 @@ def test_a_file_that_its_program_refuses_leaves_the_old_one(cluster: Cluster) ->
     assert cluster.kubectl("get", "--raw", "/readyz") == "ok"
 
 
-@pytest.mark.long
 def test_check_mode_refuses_what_a_real_run_would(cluster: Cluster) -> None:
     before = cluster.tree("lb1"), cluster.processes("lb1")
     nonsense = ["-e", '{"lb_masters": [], "lb_bind": "nonsense"}']
@@ -86,7 +83,6 @@ def test_replaced_files_are_restored(cluster: Cluster, tmp_path: Path) -> None:
     assert host.exec(["test", "-e", "/etc/new"], check=False).status == 1
 
 
-@pytest.mark.long
 def test_a_unit_that_does_not_start_shows_its_log(cluster: Cluster, tmp_path: Path) -> None:
     unit = '"[Service]\\nType=oneshot\\nExecStart=/bin/sh -c \\"echo the reason; exit 1\\"\\n"'
     task = (
@@ -101,7 +97,6 @@ def test_a_unit_that_does_not_start_shows_its_log(cluster: Cluster, tmp_path: Pa
     assert "the reason" in output
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("lines", "says"),
     [

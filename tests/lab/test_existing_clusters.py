@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
 @pytest.fixture
@@ -64,7 +64,6 @@ def start_etcd(cluster: Cluster, name: str) -> None:
     host.exec(["systemd-run", "--unit=ledger", "/opt/kube/bin/etcd", "--data-dir=/srv/ledger"])
 
 
-@pytest.mark.long
 def test_every_sign_of_another_cluster_refuses(cluster: Cluster, n1: str, tmp_path: Path) -> None:
     other, host = inventory(cluster, tmp_path / "other", n1), cluster.hosts[n1]
     host.exec(["mkdir", "-p", "/var/lib/etcd/lost+found"])
@@ -108,7 +107,6 @@ def test_a_cluster_that_scaler_built_is_not_refused(cluster: Cluster) -> None:
     assert planned(cluster, cluster.where.inventory) == (0, "")
 
 
-@pytest.mark.long
 def test_a_control_plane_that_scaler_built_keeps_running_through_another_init(cluster: Cluster) -> None:
     names = ("etcd", "kube-apiserver", "kube-controller", "kube-scheduler")
     before = cluster.processes("m1")
@@ -118,7 +116,6 @@ def test_a_control_plane_that_scaler_built_keeps_running_through_another_init(cl
 
 
 # Before anything is on the host, while etcd and the API server start, and once they run.
-@pytest.mark.long
 @pytest.mark.parametrize("steps", [("pki_made", "master_installed"), ("api_answers",)], ids=" ".join)
 def test_an_init_that_was_killed_can_continue(
     cluster: Cluster, n1: str, tmp_path: Path, steps: tuple[str, ...]

@@ -161,6 +161,7 @@ def test_a_disk_that_fills_up_fails_its_host_alone_and_leaves_nothing_there(clus
     assert sorted(cluster.nodes()) == ["m1", "n1"]
 
 
+@pytest.mark.long
 def test_a_node_that_fails_the_smoke_tests_is_rolled_back(cluster: Cluster) -> None:
     before = cluster.tree("n2")
     # A firewall one way: packets to n2's pods are lost, those from them are not.
