@@ -56,7 +56,7 @@ class UpgradingCluster(WholeCluster):
     change of a host.
     """
 
-    def __init__(self, directory: Path, *, versions: dict[str, str] | None = None, **shape: int) -> None:
+    def __init__(self, directory: Path, *, versions: dict[str, str] | None = None, **shape: Any) -> None:
         super().__init__(directory, **shape)
         versions = VERSIONS | (versions or {})
         self.variables = directory / "group_vars" / "all.yml"

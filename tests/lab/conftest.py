@@ -136,7 +136,7 @@ class Cluster:
     def does(self, verb: str, *argv: str) -> Any:
         """Make a change that must succeed; return its data."""
         code, envelope = self.change(verb, *argv)
-        assert code == 0, envelope
+        assert code == 0, json.dumps(envelope, indent=1)
         return envelope["data"]
 
     def have_workers(self, *names: str, leaving: tuple[str, ...] = ()) -> None:

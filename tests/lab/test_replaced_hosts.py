@@ -40,15 +40,19 @@ def test_the_vip_moves_to_a_new_load_balancer(cluster: Cluster) -> None:
     assert (holds_vip(cluster, "n1"), cluster.processes("lb1")) == (True, {})
 
 
-def test_etcd_moves_to_a_new_host(cluster: Cluster) -> None:
+def test_etcd_gets_a_second_member(cluster: Cluster) -> None:
     cluster.does("add-etcd", "e2", "--allow-even")
-    cluster.does("remove-etcd", "e1")
-    assert (voters(cluster, on="e2"), cluster.processes("e1")) == ({"e2"}, {})
+    assert voters(cluster, on="e2") == {"e1", "e2"}
+
+
+def test_the_only_master_is_replaced(cluster: Cluster) -> None:
+    cluster.does("replace-master", "m1", "m2")
+    assert (endpoints(cluster), cluster.processes("m1")) == ([str(cluster.hosts["m2"].address)], {})
 
 
 def test_the_cluster_works_without_any_of_its_first_hosts(cluster: Cluster) -> None:
-    cluster.does("replace-master", "m1", "m2")
-    assert (endpoints(cluster), cluster.processes("m1")) == ([str(cluster.hosts["m2"].address)], {})
+    cluster.does("remove-etcd", "e1")
+    assert (voters(cluster, on="e2"), cluster.processes("e1")) == ({"e2"}, {})
     assert cluster.kubectl("get", "configmap", "kept", "--output=name")
     assert_cluster_works(cluster)
 
