@@ -43,6 +43,8 @@ def stream(
     """Run ``argv`` and call ``on_line`` with each line of its output. A LabError has the last lines."""
     name = " ".join(argv[:2])
     tail: deque[str] = deque(maxlen=TAIL)
+    # After an error, Go goes on and prints the names of hundreds of other packages.
+    messages: deque[str] = deque(maxlen=TAIL)
     overran = threading.Event()
     try:
         # A session of its own, so that a timeout or an interrupt also kills the program's children.
@@ -74,7 +76,7 @@ def stream(
     try:
         for raw in process.stdout or ():
             line = raw.rstrip("\n")
-            tail.append(line)
+            (messages if " " in line else tail).append(line)
             on_line(line)
         process.wait()
     except BaseException:
@@ -88,5 +90,5 @@ def stream(
     if overran.is_set():
         raise LabError(f"{name}: no end after {timeout:g} s")
     if process.returncode != 0:
-        last = "\n".join(tail) or "no output"
+        last = "\n".join(messages or tail) or "no output"
         raise LabError(f"{name}: exit status {process.returncode}, its last lines:\n{last}")
