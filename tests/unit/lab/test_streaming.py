@@ -41,3 +41,8 @@ def test_a_program_and_its_children_end_at_the_deadline() -> None:
 def test_a_missing_program_is_named(tmp_path: Path) -> None:
     with pytest.raises(LabError, match=r"missing.* not found"):
         stream([str(tmp_path / "missing")], ignore, timeout=1)
+
+
+def test_the_names_of_later_packages_do_not_hide_an_error() -> None:
+    with pytest.raises(LabError, match="pkg-config is missing"):
+        stream(["sh", "-c", "echo pkg-config is missing; seq -f text/%g 99; false"], ignore, timeout=30)
