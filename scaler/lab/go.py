@@ -51,6 +51,10 @@ class Go(NamedTuple):
         except ProcessError as e:
             # Go reports the error as JSON too.
             result = re.search(r'"Error": "(.*)"', e.completed.out if e.completed else "")
+            # Since 1.21, Go does not even download a module that needs a newer Go.
+            needed = result and re.search(r"requires go \S+ (\S+)", result[1])
+            if needed and (newer := find(needed[1], self.cache)) != self:
+                return newer.download(module, version)
             raise LabError(f"{module} {version} cannot be downloaded: {result[1] if result else e.message}") from e
         return parsed
 
