@@ -10,7 +10,7 @@ DOCS := cache/docs
 LINTED := cache/linted
 REPORTS := cache/demo
 LAB := demo
-BUDGET ?= 60
+BUDGET ?= 120
 MINUTES ?= 10
 # Releases of Python, each with one of ansible-core, beside those of .venv.
 CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22

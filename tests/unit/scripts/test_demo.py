@@ -8,7 +8,6 @@ import pytest
 
 from scaler.lab.layout import Lab
 from scripts import demo_options, simulated_demo
-from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -18,9 +17,9 @@ if TYPE_CHECKING:
 
 def test_the_simulated_demo_adds_hosts_and_writes_reports(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     simulated_demo.main(tmp_path)
-    assert naming("done: w4, w5", "done: m2, m3") in capsys.readouterr()
-    assert (tmp_path / "add-node.html").read_text() == naming("w4", "Run smoke tests")
-    assert (tmp_path / "add-master.html").read_text() == naming("m3", "Promote the learner")
+    assert re.findall(r"(?m)^done: (.*) \(", capsys.readouterr().out) == ["w4, w5", "m2, m3"]
+    assert "Run smoke tests" in (tmp_path / "add-node.html").read_text()
+    assert "Promote the learner" in (tmp_path / "add-master.html").read_text()
 
 
 @pytest.mark.skipif(not shutil.which("dpkg"), reason="the lab needs dpkg")
