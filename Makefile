@@ -19,7 +19,7 @@ NO_HANG := -o faulthandler_timeout=300 -o faulthandler_exit_on_timeout=true
 UNITS := tests -n 2 --dist worksteal -m "not ansible and not lab and not cloud and not long" $(NO_HANG)
 # What make check selects from.
 CHECKS := tests -n 2 --dist loadscope -m "not lab and not api_server and not long" $(NO_HANG)
-LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(ALL),--all)
+LONG = $(PART) $(SINCE:%=--since=%) $(TURN:%=--turn=%) $(if $(filter-out 0,$(ALL)),--all)
 # The tests start thousands of Python processes: without bytecode each of them compiles scaler and its libraries again.
 unexport PYTHONDONTWRITEBYTECODE
 # Some libraries behave differently in CI; the tests should not.
@@ -31,17 +31,20 @@ PACKAGES := git mmdebstrap systemd-container iproute2 iptables ipset nftables e2
 # What the build of Kubernetes 1.20 takes besides.
 OLD := dpkg-dev golang-github-modern-go-reflect2-dev
 
-# Why this machine cannot run a lab. That is known before anything is installed.
-ifneq ($(filter demo test,$(MAKECMDGOALS)),)
-export NO_LAB := $(shell $(PYTHON) -B -m scripts.machine $(MAKECMDGOALS) || echo "$(PYTHON) cannot check this machine")
-endif
+# NO_LAB is why this machine cannot run a lab. That is known before anything is installed.
+ONLY_WITH_LAB := long versions soak bench $(if $(CI),test)
 HOW := For real hosts, run this as root on Debian 12 or newer, for example in a virtual machine.
-SIMULATED := The hosts are simulated, because $(NO_LAB). $(HOW)
-LEFT_OUT := All tests on the lab's hosts are left out, because $(NO_LAB). $(HOW)
-ifneq ($(NO_LAB),)
-$(if $(and $(CI),$(filter test,$(MAKECMDGOALS))),$(error CI needs a lab, but $(NO_LAB)))
-$(info $(if $(filter demo,$(MAKECMDGOALS)),$(SIMULATED),$(LEFT_OUT)))
-export SIMULATED LEFT_OUT
+ifneq ($(filter demo test $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
+  export NO_LAB := $(or $(NO_LAB),$(shell $(PYTHON) -B -m scripts.machine $(MAKECMDGOALS) || echo failed))
+  export SIMULATED := The hosts and their clock are simulated, because $(NO_LAB). $(HOW)
+  export LEFT_OUT := All tests on the lab's hosts are left out, because $(NO_LAB). $(HOW)
+  ifeq ($(NO_LAB),failed)
+    $(error $(PYTHON) cannot check this machine. scaler needs Python 3.11 or newer, like PYTHON=python3.12)
+  else ifneq ($(and $(NO_LAB),$(filter $(ONLY_WITH_LAB),$(MAKECMDGOALS))),)
+    $(error make $(MAKECMDGOALS) needs a lab$(if $(CI), in CI), but $(NO_LAB))
+  else ifneq ($(NO_LAB),)
+    $(info $(if $(filter demo,$(MAKECMDGOALS)),$(SIMULATED),$(LEFT_OUT)))
+  endif
 endif
 
 .PHONY: demo test check lint style types durations bench long parts versions soak newest controllers lock format reference docs clean packages
@@ -57,6 +60,7 @@ ifeq ($(NO_LAB),)
 else
 	@$(BIN)/python -m scripts.simulated_demo $(REPORTS)
 	@echo; echo Open the reports in a browser: $(REPORTS)/*.html
+	@echo "All commands: $(BIN)/scaler --help"
 	@echo "$$SIMULATED"
 endif
 
@@ -105,7 +109,7 @@ $(LINTED)/roles: $(BIN)/.installed $(wildcard .ansible-lint* $(shell find playbo
 ## make long    the other scenarios that have not passed on this commit; PART="verify jobs" ALL=1 SINCE=COMMIT (takes root)
 long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
 long: $(BIN)/.installed packages
-	$(BIN)/python -m scripts.long $(LONG) $(JOBS:%=--jobs=%) $(if $(AGAIN),--again)
+	$(BIN)/python -m scripts.long $(LONG) $(JOBS:%=--jobs=%) $(if $(filter-out 0,$(AGAIN)),--again)
 
 ## make parts   the parts of make long, with their results on this commit, or SINCE=COMMIT
 parts: $(BIN)/.installed
@@ -167,7 +171,7 @@ lock: $(BIN)/.installed
 ## make clean   take the demo's lab down and remove the virtual environment
 clean:
 	-$(BIN)/scaler lab down --name $(LAB)
-	rm -rf $(VENV) $(NEWEST) $(DOCS)
+	rm -rf $(VENV) $(NEWEST) $(DOCS) $(LINTED) $(REPORTS)
 
 packages:
 	@missing=""; for package in $(PACKAGES); do \

@@ -52,4 +52,4 @@ def _disk(needed: int) -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(why_no_lab("test" if "test" in sys.argv else "demo"))
+    sys.stdout.write(why_no_lab("demo" if sys.argv[-1] == "demo" else "test"))

@@ -19,12 +19,15 @@ from tests.unit.cli.commands import opened, run_json
 if TYPE_CHECKING:
     from tests.fakes.control_plane import Machine
 
+NAME = "simulated"
+
 
 class DemoCluster(WholeCluster):
     """One master and three workers, with kube-proxy and CoreDNS."""
 
     def __init__(self, directory: Path) -> None:
-        super().__init__(directory, masters=1, standby=("w4", "w5", "m2", "m3"))
+        super().__init__(directory, masters=1, standby=("w4", "w5", "m2", "m3"), cluster_name=NAME)
+        (directory / "jobs.yaml").write_text("jobs: {renew: {schedule: weekly, action: {do: certs, renew: true}}}")
         FakeCoreDns(self.kube, "w1", "w2")
 
     def _running(self, machine: Machine) -> dict[str, Any]:
@@ -49,7 +52,7 @@ def main(reports: Path) -> None:
 
 
 def _step(*argv: str) -> None:
-    words = [*argv, "--cluster", "prod"]
+    words = [*argv, "--cluster", NAME]
     typer.echo(f"\n$ scaler {shlex.join(words)}")
     if code := app(words, prog_name="scaler", standalone_mode=False):
         sys.exit(code)

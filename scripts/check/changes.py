@@ -13,6 +13,8 @@ from scaler.gateways.local.process import run
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+_OF_ALL_TESTS = ("pyproject.toml", "requirements.txt", "conftest.py")
+
 
 def changed_files(since: str) -> list[Path]:
     """Return the files that differ from the commit ``since``; without it the uncommitted ones, or the last commit's."""
@@ -41,6 +43,8 @@ def _clues_of_change(path: Path) -> set[str]:
     parts = path.with_suffix("").parts
     if path.name.startswith("test_"):
         return {str(path)}
+    if path.name in _OF_ALL_TESTS:
+        return {path.name}
     # What runs on hosts is tested in tests/golden.
     words = _words(" ".join(parts[1:])) | (_words("golden") if parts[0] in {"playbooks", "templates"} else set())
     return {".".join(parts).removesuffix(".__init__"), *words}
@@ -48,7 +52,7 @@ def _clues_of_change(path: Path) -> set[str]:
 
 def _clues_of_test(function: str) -> set[str]:
     file = function.partition("::")[0]
-    return {file, *_imports(Path(file)), *_words(function)}
+    return {file, *_OF_ALL_TESTS, *_imports(Path(file)), *_words(function)}
 
 
 def _words(text: str) -> set[str]:

@@ -29,11 +29,11 @@ class Selection:
                 self._chosen.add(function)
 
     def pytest_ignore_collect(self, collection_path: Path, config: pytest.Config) -> bool | None:
-        """Do not even import a file for hosts or clouds unless one of its tests is chosen: an SDK takes seconds."""
+        """Import a file for hosts or clouds only if it changed or has a chosen test: an SDK takes seconds."""
         if not (collection_path.match("test_*.py") and _ON_HOSTS_OR_CLOUDS.search(collection_path.read_text("utf-8"))):
             return None
-        prefix = f"{collection_path.relative_to(config.rootpath)}::"
-        return not any(function.startswith(prefix) for function in self._chosen)
+        file = collection_path.relative_to(config.rootpath)
+        return file not in self._changed and not any(function.startswith(f"{file}::") for function in self._chosen)
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
         """Keep the quick and the chosen tests."""

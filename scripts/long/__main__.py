@@ -44,7 +44,7 @@ def main() -> int:
         waiting = tests if options.again else selection.waiting(tests, directories)
         with suppress(KeyboardInterrupt):
             for jobs, alone in ((options.jobs, False), (1, True)):
-                _run_all(_by_part(selected, [test for test in waiting if test.alone == alone]), directories[0], jobs)
+                _run_all(_by_part(selected, [test for test in waiting if test.alone == alone]), directories, jobs)
     _print(table.render(_by_part(selected, tests), directories))
     if left_out := len(every) - len(tests):
         _print(f"TURN={options.turn} leaves out {left_out} tests of other variants; ALL=1 runs them too.")
@@ -88,8 +88,8 @@ def _git(*argv: str) -> str:
     return done.stdout.strip()
 
 
-def _run_all(waiting: dict[str, list[LongTest]], directory: Path, jobs: int) -> None:
-    directory.mkdir(parents=True, exist_ok=True)
+def _run_all(waiting: dict[str, list[LongTest]], directories: list[Path], jobs: int) -> None:
+    directories[0].mkdir(parents=True, exist_ok=True)
     labs: SimpleQueue[str] = SimpleQueue()
     for number in range(1, jobs + 1):
         labs.put(f"{os.environ.get('SCALER_TEST_LAB', 'long')}{number}")
@@ -97,7 +97,7 @@ def _run_all(waiting: dict[str, list[LongTest]], directory: Path, jobs: int) -> 
     def run(part: str) -> None:
         lab = labs.get()
         try:
-            _run(part, waiting[part], lab, directory)
+            _run(part, waiting[part], lab, directories)
         finally:
             labs.put(lab)
 
@@ -106,13 +106,15 @@ def _run_all(waiting: dict[str, list[LongTest]], directory: Path, jobs: int) -> 
         list(pool.map(run, waiting))
 
 
-def _run(part: str, tests: list[LongTest], lab: str, directory: Path) -> None:
+def _run(part: str, tests: list[LongTest], lab: str, directories: list[Path]) -> None:
+    directory = directories[0]
     name = f"{part}-alone" if tests[0].alone else part
     log, listing = directory / f"{name}.log", directory / f"{name}.tests"
     listing.write_text(json.dumps([test.nodeid for test in tests]))
-    # If pytest dies, no earlier result may count.
+    # If pytest dies, no earlier success may count.
     for test in tests:
-        results.save(directory, test.nodeid, results.Result())
+        if results.latest(directories, test.nodeid).done:
+            results.save(directory, test.nodeid, results.Result())
     _print(f"{name}: started, log in {log}")
     argv = [*_PYTEST, "-v", "--durations=15", f"--listing={listing}", *sorted({str(test.file) for test in tests})]
     with log.open("w") as output:

@@ -23,7 +23,9 @@ _ISSUED: dict[object, dict[str, bytes]] = {}
 class WholeCluster(CertifiedCluster):
     """Has two load balancers, and w1 to w3 of the pool ``web`` with a pod each; w4, w5, and m6 or e6 are on standby."""
 
-    def __init__(self, directory: Path, *, masters: int = 3, etcd: int = 0, standby: tuple[str, ...] = ()) -> None:
+    def __init__(
+        self, directory: Path, *, masters: int = 3, etcd: int = 0, standby: tuple[str, ...] = (), **settings: Any
+    ) -> None:
         standby = standby or ("w4", "w5", "e6" if etcd else "m6")
         super().__init__(
             directory,
@@ -34,6 +36,7 @@ class WholeCluster(CertifiedCluster):
             vip=True,
             pools={"web": {}},
             api_endpoint="10.0.0.100:6443",
+            **settings,
         )
         self.kube, self.clock = self.fakes.kube, self.fakes.clock
         self.reboots, self.scheduler = FakeReboots(self), FakeScheduler(self.kube)

@@ -87,3 +87,11 @@ def test_the_cases_of_a_table_are_either_in_its_sample_or_long() -> None:
     argv = ("-p", "xdist", "-p", "tests.scheduling", "tests/test_table.py", "-m")
     sample, rest = (run_pytest(*argv, markers)[0] for markers in ("not long", "long"))
     assert (len(sample), len(rest), len(sample | rest)) == (5, 15, 20)
+
+
+def test_a_new_file_for_a_cloud_runs_until_the_next_change() -> None:
+    Path("tests/test_cloud.py").write_text("import pytest\npytestmark = pytest.mark.cloud\ndef test_pool(): ...")
+    assert run_pytest("-p", "scripts.check.selection", "--budget=99")[0] == {"new", "pool"}
+    commit()
+    Path("requirements.txt").touch()
+    assert run_pytest("-p", "scripts.check.selection", "--budget=99")[0] == {"new", "members", "reboots", "rebooted"}

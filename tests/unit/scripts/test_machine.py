@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[3]
 def make(*argv: str) -> Completed:
     """Print what make would run."""
     words = ["make", "--dry-run", "--no-print-directory", "--assume-new=pyproject.toml", *argv]
-    return run(words, cwd=ROOT, env={"MAKEFLAGS": "", "CI": ""}, check=False)
+    return run(words, cwd=ROOT, env={"MAKEFLAGS": "", "CI": "", "NO_LAB": ""}, check=False)
 
 
 @pytest.fixture
@@ -71,3 +71,8 @@ def test_without_a_lab_the_demo_says_so_first_and_installs_no_debian_package() -
 def test_in_ci_a_missing_lab_fails_before_anything_is_installed() -> None:
     done = make("test", "NO_LAB=it rains", "CI=true")
     assert (done.status, done.out, done.err) == (2, "", naming("it rains"))
+
+
+def test_a_check_that_fails_is_no_reason_to_leave_out_tests() -> None:
+    done = make("test", "PYTHON=false")
+    assert (done.status, done.out, done.err) == (2, "", naming("false cannot check"))
