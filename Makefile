@@ -47,7 +47,7 @@ ifneq ($(filter demo test $(ONLY_WITH_LAB),$(MAKECMDGOALS)),)
   endif
 endif
 
-.PHONY: demo test check lint style types durations bench long parts versions soak newest controllers lock format reference docs clean packages
+.PHONY: demo test check lint style types roles durations bench long parts versions soak newest controllers lock format reference docs clean packages
 .DELETE_ON_ERROR:
 
 help:
@@ -87,7 +87,9 @@ check: $(BIN)/.installed
 durations: $(BIN)/.installed
 	$(BIN)/python -m pytest -q $(CHECKS) -p scripts.check.durations
 
-lint: types style $(LINTED)/yaml $(LINTED)/roles
+lint: types style $(LINTED)/yaml roles
+
+roles: $(LINTED)/roles
 
 types: $(BIN)/.installed
 	$(BIN)/mypy

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.golden.modules import call
+from tests.golden.privileges import UNPRIVILEGED
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -73,7 +74,7 @@ def test_docker_loses_the_containers_of_pods_only(tmp_path: Path, detach: Any) -
     assert (tmp_path / "removed").read_text() == "pod-1 pod-2\n"
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root mounts")
+@pytest.mark.skipif(UNPRIVILEGED, reason="only root mounts")
 def test_volumes_are_unmounted_and_a_disk_of_the_hosts_own_stays(tmp_path: Path, detach: Any) -> None:
     disk, volume = tmp_path / "kubelet" / "pods", tmp_path / "kubelet" / "pods" / "x"
     try:

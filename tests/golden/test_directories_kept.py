@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.golden.privileges import UNPRIVILEGED
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-as_root = pytest.mark.skipif(os.geteuid() != 0, reason="owners are changed and file systems mounted by root only")
+as_root = pytest.mark.skipif(UNPRIVILEGED, reason="owners are changed and file systems mounted by root only")
 
 
 def file(dest: Path, text: str = "new") -> dict[str, Any]:

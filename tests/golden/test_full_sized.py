@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 
 import pytest
@@ -10,9 +9,10 @@ import pytest
 from scaler.facts.packets import full_sized
 from scaler.gateways.local.process import run
 from scaler.verify.checks import NOT_THERE
+from tests.golden.privileges import UNPRIVILEGED
 
 pytestmark = pytest.mark.skipif(
-    os.geteuid() != 0 or not all(shutil.which(program) for program in ("ip", "nft", "ping")),
+    UNPRIVILEGED or not all(shutil.which(program) for program in ("ip", "nft", "ping")),
     reason="takes root, iproute2, nft and ping",
 )
 LOSSY = """

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 
 import pytest
 
 from scaler import assets
 from tests.golden.namespaces import Namespace, namespace
+from tests.golden.privileges import UNPRIVILEGED
 from tests.pythons import HOST_PYTHON
 
 __all__ = ("namespace",)
 
 pytestmark = pytest.mark.skipif(
-    os.geteuid() != 0 or not all(shutil.which(program) for program in ("ip", "ipset", "nft")),
+    UNPRIVILEGED or not all(shutil.which(program) for program in ("ip", "ipset", "nft")),
     reason="takes root, iproute2, ipset and nft",
 )
 SITES = """

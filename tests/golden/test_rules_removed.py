@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 from typing import TYPE_CHECKING
 
 import pytest
 
 from tests.golden.namespaces import Namespace, namespace
+from tests.golden.privileges import UNPRIVILEGED
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -19,7 +19,7 @@ PROGRAMS = ("iptables-legacy", "iptables-nft", "ip6tables-legacy", "ip6tables-nf
 SERVICE, ENDPOINT = "KUBE-SVC-ERIFXISQEP7F7OF4", "KUBE-SEP-C3I2JVLTQHCEWF7B"
 
 pytestmark = pytest.mark.skipif(
-    os.geteuid() != 0 or not all(shutil.which(program) for program in PROGRAMS),
+    UNPRIVILEGED or not all(shutil.which(program) for program in PROGRAMS),
     reason="takes root, and iptables with both interfaces to the kernel",
 )
 

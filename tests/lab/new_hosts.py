@@ -14,8 +14,6 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-ALL = ("n1", "n2", "n3", "n4")
-
 
 @pytest.fixture(autouse=True)
 def _empty(cluster: Cluster) -> Iterator[None]:
@@ -35,7 +33,7 @@ def plant(cluster: Cluster, name: str, *lines: str) -> None:
 def state_of(cluster: Cluster) -> dict[str, Any]:
     """Everything a refused change must leave alone."""
     with ThreadPoolExecutor() as pool:
-        hosts = dict(zip(ALL, pool.map(lambda name: _tree(cluster, name), ALL), strict=True))
+        hosts = dict(zip(WORKERS, pool.map(lambda name: _tree(cluster, name), WORKERS), strict=True))
     return {"hosts": hosts, "nodes": sorted(cluster.nodes()), "inventory": cluster.inventory.read_bytes()}
 
 
@@ -48,7 +46,7 @@ def _tree(cluster: Cluster, name: str) -> object:
 def refusals(cluster: Cluster) -> dict[str, str]:
     """Add all hosts, hold that it is refused and nothing changed; return what is said of each host that is refused."""
     before = state_of(cluster)
-    code, envelope = cluster.add(*ALL)
+    code, envelope = cluster.add(*WORKERS)
     assert (code, envelope["error"]["kind"]) == (4, "preflight"), envelope
     assert "nothing was changed" in envelope["error"]["hint"]
     assert state_of(cluster) == before

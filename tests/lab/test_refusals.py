@@ -13,8 +13,8 @@ import pytest
 from scaler.app.session import read_cluster
 from scaler.gateways.local.process import ProcessError
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import NAME
-from tests.lab.new_hosts import ALL, _tree, refusals, state_of
+from tests.lab.conftest import NAME, WORKERS
+from tests.lab.new_hosts import _tree, refusals, state_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -49,7 +49,7 @@ def spoiled(cluster: Cluster) -> Iterator[Cluster]:
     """The cluster, for a test that breaks hosts in ways that only a new disk mends."""
     yield cluster
     with ThreadPoolExecutor() as pool:
-        list(pool.map(cluster.reset_host, ALL))
+        list(pool.map(cluster.reset_host, WORKERS))
 
 
 def busy_port(cluster: Cluster, name: str) -> None:
@@ -192,7 +192,7 @@ def test_with_keep_going_the_hosts_that_pass_preflight_join(cluster: Cluster) ->
 
 def test_a_plan_changes_nothing(cluster: Cluster) -> None:
     before = state_of(cluster)
-    done = cluster.scaler("add-node", *ALL, "--cluster", NAME, "--plan")
+    done = cluster.scaler("add-node", *WORKERS, "--cluster", NAME, "--plan")
     assert done.status == 0, done.err
     assert f"Plan: add-node on cluster {NAME}" in done.out
     assert "not changed: the existing nodes" in done.out.lower()
@@ -222,7 +222,7 @@ def test_a_wrong_byte_in_a_binary_stops_everything(cluster: Cluster, release: Pa
     content[len(content) // 2] ^= 1
     kubelet.write_bytes(content)
     before = state_of(cluster)
-    code, envelope = cluster.add(*ALL)
+    code, envelope = cluster.add(*WORKERS)
     assert (code, envelope["error"]["kind"]) == (8, "integrity")
     assert "kubelet does not match the manifest" in envelope["error"]["message"]
     assert state_of(cluster) == before
