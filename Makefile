@@ -74,6 +74,7 @@ ifeq ($(NO_LAB),)
 	$(BIN)/python -m pytest tests/lab -m "alone and not long" --durations=5
 	$(BIN)/python -m pytest tests -m "(ansible or cloud or lab) and not alone and not long" -n 2 --dist loadscope --durations=15
 else
+	@echo "If Go is installed, the first run builds an API server now, which takes about 20 minutes."
 	$(BIN)/python -m pytest tests -m "(ansible or cloud) and not lab and not long" -n 2 --dist loadscope
 	@echo "$$LEFT_OUT Other skipped tests are listed above, with their reasons."
 endif

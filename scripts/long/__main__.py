@@ -40,6 +40,8 @@ def main() -> int:
     except LookupError as error:
         parser.error(str(error))
     tests = every if options.all else selection.in_turn(every, options.turn, directories)
+    if not (options.all or options.part):
+        tests = [test for test in tests if parts.name_of(test.file) not in parts.ON_REQUEST]
     if options.jobs:
         waiting = tests if options.again else selection.waiting(tests, directories)
         with suppress(KeyboardInterrupt):
@@ -47,7 +49,7 @@ def main() -> int:
                 _run_all(_by_part(selected, [test for test in waiting if test.alone == alone]), directories, jobs)
     _print(table.render(_by_part(selected, tests), directories))
     if left_out := len(every) - len(tests):
-        _print(f"TURN={options.turn} leaves out {left_out} tests of other variants; ALL=1 runs them too.")
+        _print(f"TURN={options.turn} leaves out {left_out} tests of other variants or on virtual machines: see ALL=1.")
     return int(bool(selection.waiting(tests, directories)))
 
 

@@ -20,6 +20,8 @@ MERGED = {
     "second_lab": "cluster_history cronjob lint reboot",
     "masters": "api_clients leader_leaves lost_load_balancer master_faults masters_grow",
 }
+# Emulated machines need the whole machine for over an hour. These parts run only with ALL=1, or by name.
+ON_REQUEST = ("ipvs_and_ipip", "machines")
 
 
 class Part(NamedTuple):

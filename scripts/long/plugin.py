@@ -63,8 +63,6 @@ def _describe(item: pytest.Function) -> LongTest:
 def _rotation(item: pytest.Function, file: str) -> tuple[str, str]:
     """Return the scenario of a test, and its variant."""
     marker = item.get_closest_marker("rotating")
-    if marker and "scenario" in marker.kwargs:
-        return marker.kwargs["scenario"], file
     if marker and (variant := _values(item, marker.args)):
         return f"{file} {marker.args}", variant
     return "", ""

@@ -33,11 +33,11 @@ def plant(cluster: Cluster, name: str, *lines: str) -> None:
 def state_of(cluster: Cluster) -> dict[str, Any]:
     """Everything a refused change must leave alone."""
     with ThreadPoolExecutor() as pool:
-        hosts = dict(zip(WORKERS, pool.map(lambda name: _tree(cluster, name), WORKERS), strict=True))
+        hosts = dict(zip(WORKERS, pool.map(lambda name: digests_of(cluster, name), WORKERS), strict=True))
     return {"hosts": hosts, "nodes": sorted(cluster.nodes()), "inventory": cluster.inventory.read_bytes()}
 
 
-def _tree(cluster: Cluster, name: str) -> object:
+def digests_of(cluster: Cluster, name: str) -> object:
     """Hash the host's files from outside, since a host may lack Python."""
     line = "find /etc /usr/local /var/lib/kubelet /var/lib/scaler -type f -exec sha256sum {} + 2>/dev/null | sort -k2"
     return cluster.hosts[name].exec(["sh", "-c", line]).out

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone, pytest.mark.rotating(scenario="virtual machines")]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
 NAME = "machines"
 UNITS = ("containerd", "kubelet", "kube-proxy", "pod-routes")

@@ -14,7 +14,7 @@ from scaler.app.session import read_cluster
 from scaler.gateways.local.process import ProcessError
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME, WORKERS
-from tests.lab.new_hosts import _tree, refusals, state_of
+from tests.lab.new_hosts import digests_of, refusals, state_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -251,7 +251,7 @@ def test_a_version_too_old_for_the_clusters_is_refused(cluster: Cluster, release
 @pytest.mark.long
 def test_an_api_that_is_down_refuses(cluster: Cluster) -> None:
     master = cluster.hosts["m1"]
-    before = _tree(cluster, "n1")
+    before = digests_of(cluster, "n1")
     master.exec(["systemctl", "stop", "kube-apiserver"])
     try:
         code, envelope = cluster.add("n1")
@@ -260,7 +260,7 @@ def test_an_api_that_is_down_refuses(cluster: Cluster) -> None:
         wait_until(lambda: _answers(cluster), "the API answers again", timeout=60)
     assert (code, envelope["error"]["kind"]) == (7, "unreachable")
     assert "the API server does not answer" in envelope["error"]["message"]
-    assert _tree(cluster, "n1") == before
+    assert digests_of(cluster, "n1") == before
 
 
 def _answers(cluster: Cluster) -> bool:

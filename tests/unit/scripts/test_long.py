@@ -203,9 +203,9 @@ def test_layouts_take_turns_and_one_that_failed_stays(checkout: Checkout) -> Non
     assert (checkout.long("--turn=4").status, checkout.words()) == (1, ["z1", "z2"])
 
 
-def test_the_files_of_a_scenario_take_turns_unless_one_is_named(checkout: Checkout) -> None:
-    for name in "ab":
-        checkout.add(name, marks=f"{LONG}, pytest.mark.rotating(scenario='both')")
+def test_virtual_machines_run_only_on_request(checkout: Checkout) -> None:
+    checkout.add("a")
+    checkout.add("machines")
     checkout.commit()
-    assert list(rows(checkout.long("--turn=1", "--jobs=0"))) == ["b"]
-    assert list(rows(checkout.long("a", "--turn=1", "--jobs=0"))) == ["a"]
+    listed = [list(rows(checkout.long(*argv, "--jobs=0"))) for argv in ([], ["machines"], ["--all"])]
+    assert listed == [["a"], ["machines"], ["a", "machines"]]
