@@ -28,14 +28,17 @@ NOT_ALIKE = re.compile(
     r"\.(pem|crt|key)$|kubeconfig$|/etc/kubernetes/kubelet\.conf$|instance-config|^/etc/hosts$|kubeasz"
 )
 OPTIONS = {LabLayout.kubeasz: ["--network=calico-vxlan", "--dns-cache"]}
-LAYOUTS = [pytest.param(each, marks=() if each is LabLayout.kubeasz else pytest.mark.long) for each in LabLayout]
+# With Calico, the change of kubeasz's masters takes longer than all the rest.
+ONLY_WORKERS = "kubeasz-workers"
+LAYOUTS = [ONLY_WORKERS, *(pytest.param(each, marks=pytest.mark.long) for each in LabLayout)]
 
 
 @pytest.fixture(scope="module", params=LAYOUTS)
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
     masters = ["--masters", "2"] if request.param is LabLayout.kubeasz else []
-    options = OPTIONS.get(request.param, [])
-    with adopted(request.param, tmp_path_factory.mktemp("home"), options, ["--workers", "4", *masters]) as found:
+    layout = LabLayout.kubeasz if request.param == ONLY_WORKERS else request.param
+    options = OPTIONS.get(layout, [])
+    with adopted(layout, tmp_path_factory.mktemp("home"), options, ["--workers", "4", *masters]) as found:
         found.put_on_standby(*sorted(found.hosts.keys() & {"m2", "n3", "n4"}))
         yield found
 
@@ -74,7 +77,6 @@ def test_only_kubeadm_keeps_its_own_way_for_masters(cluster: Foreign) -> None:
     assert ("kubeadm token create --print-join-command" if kubeadm else "is the last master") in done.err
 
 
-@pytest.mark.long
 def test_snapshots_and_all_checks_of_verify_work(cluster: Foreign) -> None:
     cluster.does("snapshot")
     assert cluster.does("verify", "n1")["passed"] == ["n1"]
@@ -131,6 +133,8 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     code, result = cluster.json("adopt", "--refresh", "--name", "prod")
     assert (code, result["data"]["differences"]) == (0, [])
     assert_keeps("adopt-refresh", result, "6564a39")
+    if cluster.layout is LabLayout.kubeasz:
+        assert_cluster_works(cluster)
 
 
 def hand_over_kubeaszs_inventory(cluster: Foreign, added: Any) -> None:
@@ -161,8 +165,8 @@ def in_kubeasz(cluster: Foreign) -> dict[str, list[str]]:
 
 
 def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign) -> None:
-    if cluster.layout is not LabLayout.kubeasz:
-        pytest.skip("test_adopt_masters.py changes the masters of other layouts")
+    if "m2" not in cluster.hosts:
+        pytest.skip("make long changes the masters: kubeasz's here, those of other layouts in test_adopt_masters.py")
     cluster.shell("m2", "hostname spare")
     on, inventory = cluster.hosts["n1"], cluster.home / "prod"
     with writing(Lab(NAME), "masters", on=on, endpoint="127.0.0.1:6443", pace=SELDOM, inventory=inventory) as writer:
