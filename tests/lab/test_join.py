@@ -145,18 +145,17 @@ def test_a_worker_has_no_ca_key_and_no_administrators_credential(joined: Joined,
     assert found.out == ""
 
 
-def test_a_kubelets_key_is_on_its_own_host_alone(joined: Joined) -> None:
+def test_a_kubelets_key_is_on_its_own_host_alone(joined: Joined, tmp_path: Path) -> None:
     key = joined.cluster.hosts["n1"].exec(["cat", "/var/lib/kubelet/pki/kubelet-client-current.pem"]).out
     line = key.split("PRIVATE KEY-----")[1].strip().splitlines()[0]
     other = joined.cluster.hosts["n2"].exec(["grep", "-rlF", f"-e{line}", "/etc", "/var/lib/kubelet"], check=False)
     assert other.out == ""
-    here = subprocess.run(
-        ["grep", "-rlF", line, str(joined.cluster.state), str(joined.cluster.where.inventory), "/tmp"],  # noqa: S108
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert here.stdout == ""
+    places = [str(joined.cluster.state), str(joined.cluster.where.inventory), tempfile.gettempdir()]
+    # /tmp may have gigabytes, and what is older than the lab cannot have the key.
+    new = ["-type", "f", "-cnewer", str(joined.cluster.where.client_key)]
+    argv = ["find", *places, *new, "-exec", "grep", "-lF", f"-e{line}", "{}", "+"]
+    (planted := tmp_path / "planted").write_text(line)
+    assert subprocess.run(argv, capture_output=True, text=True, check=False).stdout.split() == [str(planted)]
 
 
 @pytest.mark.parametrize("host", ["n1", "n2"])
