@@ -150,11 +150,9 @@ class Cluster:
             self.delete_node(name)
             there.remove(name)
         if there - set(names):
-            code, envelope = self.change("remove-node", *sorted(there - set(names)), *leaving)
-            assert code == 0, envelope
+            self.does("remove-node", *sorted(there - set(names)), *leaving)
         if set(names) - there:
-            code, envelope = self.add(*sorted(set(names) - there))
-            assert code == 0, envelope
+            self.does("add-node", *sorted(set(names) - there))
             self.wait_for_dns()
 
     def delete_node(self, name: str) -> None:

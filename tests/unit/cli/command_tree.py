@@ -50,7 +50,7 @@ def walk(command: Command, path: str = "") -> Iterator[tuple[str, Command]]:
         yield from walk(child, f"{path} {name}".strip())
 
 
-COMMANDS = dict(walk(typer.main.get_group(app)))
+COMMANDS = dict(walk(ROOT))
 
 
 def help_of(path: str, columns: int = 80) -> str:

@@ -62,3 +62,7 @@ class Operator:
             lease.take(lambda _: False)
             self._meanwhile()
             lease.release()
+
+
+def unfinished() -> list[Any]:
+    return list(run_json("runs", "list", "--unfinished")["data"]["runs"])

@@ -9,7 +9,7 @@ import pytest
 
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.reboots import FakeReboots
-from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.unit.cli.commands import invoke_cli, opened
 from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
@@ -26,10 +26,6 @@ def fleet_of(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Fleet:
         return FakeReboots(opened(plane, monkeypatch, tmp_path))
 
     return build
-
-
-def unfinished() -> list[Any]:
-    return list(run_json("runs", "list", "--unfinished")["data"]["runs"])
 
 
 def kill_at(fleet: FakeReboots, moment: str, *argv: str) -> None:

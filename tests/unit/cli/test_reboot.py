@@ -13,8 +13,8 @@ from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.control_plane import APISERVER, KEEPALIVED
 from tests.fakes.controllers import Controllers
 from tests.messages import naming
-from tests.unit.cli.commands import invoke_cli, run_json
-from tests.unit.cli.reboots import MASTERS, WORKERS, Fleet, fleet_of, kill_at, unfinished
+from tests.unit.cli.commands import invoke_cli, run_json, unfinished
+from tests.unit.cli.reboots import MASTERS, WORKERS, Fleet, fleet_of, kill_at
 
 if TYPE_CHECKING:
     from pathlib import Path

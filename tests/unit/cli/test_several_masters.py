@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.gateways.etcd import EtcdError
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
-from tests.unit.cli.commands import invoke_cli, opened, run_json
+from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
 from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
@@ -31,10 +31,6 @@ def events(plane: FakeControlPlane, *kinds: str) -> list[str]:
 
 def backends(plane: FakeControlPlane) -> list[list[str]]:
     return [sorted(balancer.servers) for balancer in plane.balancers.values()]
-
-
-def unfinished() -> list[Any]:
-    return list(run_json("runs", "list", "--unfinished")["data"]["runs"])
 
 
 def kill_at(plane: FakeControlPlane, event: str, *argv: str) -> None:

@@ -18,8 +18,8 @@ from tests.fakes.controllers import PowerCutError
 from tests.fakes.managed import Managed
 from tests.fakes.upgrades import VERSIONS, UpgradingCluster
 from tests.messages import naming
-from tests.unit.cli.commands import invoke_cli, opened, run_json
-from tests.unit.cli.reboots import MASTERS, WORKERS, unfinished
+from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
+from tests.unit.cli.reboots import MASTERS, WORKERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.engine import lock
 from scaler.gateways.kube import lease
 from tests.fakes.control_plane import CONTROLLERS
-from tests.unit.cli.commands import run_json
+from tests.unit.cli.commands import run_json, unfinished
 
 if TYPE_CHECKING:
     from tests.fakes.restore import RestorableCluster
@@ -21,10 +21,6 @@ def run(*argv: object, code: int = 0) -> dict[str, Any]:
     result = run_json(*map(str, argv), "--yes")
     assert result["exit_code"] == code, json.dumps(result.get("error"))
     return dict(result["error"] if code else result["data"])
-
-
-def unfinished() -> list[Any]:
-    return list(run_json("runs", "list", "--unfinished")["data"]["runs"])
 
 
 def save(cluster: RestorableCluster) -> str:

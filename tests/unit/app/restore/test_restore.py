@@ -12,8 +12,8 @@ from scaler.gateways.kube import journals
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.restore import FIRST_CLUSTER
 from tests.messages import naming
-from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, hold_lease, run, save, unfinished
-from tests.unit.cli.commands import invoke_cli
+from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, hold_lease, run, save
+from tests.unit.cli.commands import invoke_cli, unfinished
 
 if TYPE_CHECKING:
     from tests.unit.app.restore.conftest import Build

@@ -10,7 +10,8 @@ import pytest
 
 from scaler.engine.journal import Journal
 from tests.fakes.restore import FIRST_CLUSTER
-from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, run, save, unfinished
+from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, run, save
+from tests.unit.cli.commands import unfinished
 from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
