@@ -26,7 +26,13 @@ class DataSummary(Value):
     cas: tuple[str, ...] = ()
     written: datetime | None = None
     namespaces: tuple[str, ...] = ()
-    nodes: tuple[str, ...] = ()
+    # By name; a UID is empty if the Node is encrypted.
+    node_uids: dict[str, str] = Field(default={})
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The names of the Nodes."""
+        return tuple(sorted(self.node_uids))
 
 
 class LogEnd(Value):

@@ -33,12 +33,17 @@ def message(*values: int | bytes | None) -> bytes:
     )
 
 
-def cluster_keys(uid: str, ca: str = "", namespaces: Iterable[str] = (), nodes: Iterable[str] = ()) -> Writes:
-    """Return the keys that identify a Kubernetes cluster, as its API server stores them."""
-    stored = b"k8s\0" + message(None, message(message(None, None, None, None, uid.encode())))
+def _object(uid: str) -> bytes:
+    return b"k8s\0" + message(None, message(message(None, None, None, None, uid.encode())))
+
+
+def cluster_keys(
+    uid: str, ca: str = "", namespaces: Iterable[str] = (), nodes: Mapping[str, str] | None = None
+) -> Writes:
+    """Return the keys that identify a Kubernetes cluster, as its API server stores them; ``nodes`` has UIDs by name."""
     return [
-        *((f"/registry/namespaces/{name}", stored) for name in sorted({"kube-system", *namespaces})),
-        *((f"/registry/minions/{name}", b"k8s\0") for name in nodes),
+        *((f"/registry/namespaces/{name}", _object(uid)) for name in sorted({"kube-system", *namespaces})),
+        *((f"/registry/minions/{name}", _object(node_uid)) for name, node_uid in (nodes or {}).items()),
         ("/registry/configmaps/kube-system/kube-root-ca.crt", b"k8s\0" + ca.encode()),
     ]
 

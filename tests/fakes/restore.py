@@ -150,7 +150,8 @@ class RestorableCluster(FakeControlPlane):
     def _database(self) -> bytes:
         ca, kube = (self.settings.pki_dir / "ca.crt").read_text(), self.kube
         uid = kube.of("Namespace")["kube-system"]["metadata"]["uid"]
-        writes = etcd_files.cluster_keys(uid, ca, kube.of("Namespace"), kube.of("Node"))
+        nodes = {name: node["metadata"]["uid"] for name, node in kube.of("Node").items()}
+        writes = etcd_files.cluster_keys(uid, ca, kube.of("Namespace"), nodes)
         members = {each.id: (each.name, each.url) for each in self.etcd.all}
         return etcd_files.database([*writes, (_OBJECTS, self._stored.encode())], self.etcd.revision, members)
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks
 from scaler.app.control_plane import endpoint
-from scaler.app.restore import earlier, source, standby, survey
+from scaler.app.restore import earlier, nodes, source, standby, survey
 from scaler.app.restore.survey import UNCHANGED
 from scaler.drivers import cni, lb
 from scaler.engine.lease import UNLOCK
@@ -85,7 +85,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         warnings.append(f"this continues the restore that began on {restore.began:%Y-%m-%d %H:%M:%S} UTC")
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
         session.shared = SharedJournals()
-    plan = _plan(session, found, restore, done, warnings)
+    plan = nodes.with_nodes(session, _plan(session, found, restore, done, warnings))
     return _with_balancers(session, plan) if plan.batches("fences-lost-hosts") else plan
 
 

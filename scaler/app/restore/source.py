@@ -131,3 +131,6 @@ def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot)
             yield f"these {kind} are not in the snapshot, and are lost: {host_list(lost)}"
         if returning := sorted(set(then) - set(now)):
             yield f"these deleted {kind} return: {host_list(returning)}"
+    recreated = [name for name, uid in data.node_uids.items() if newest.data.node_uids.get(name, uid) != uid]
+    if recreated:
+        yield f"these Nodes were created again since the snapshot: {host_list(sorted(recreated))}"

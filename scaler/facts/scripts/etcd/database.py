@@ -112,8 +112,12 @@ def summarize(path: str) -> Json:
             "cas": sorted(set(CERTIFICATE.findall(b"".join(live.values()).decode("latin-1")))),
             "written": _field(fields(lease).get(5, b""), 2, 4, 1),
             "namespaces": sorted(key.rpartition("/")[2] for key in live if "/namespaces/" in key),
-            "nodes": sorted(key.rpartition("/")[2] for key in live if "/minions/" in key),
+            "node_uids": {key.rpartition("/")[2]: _uid(live[key]) for key in live if "/minions/" in key},
         }
+
+
+def _uid(stored: bytes) -> str:
+    return str((b"" + (_field(stored, 1, 5) or b"")).decode("latin-1"))
 
 
 def _field(stored: bytes, *numbers: int) -> Any:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 CA = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"
 LEASE = b"k8s\0" + message(None, message(None, message(b"m1", 15, None, message(1_800_000_000))))
 WRITES = [
-    *etcd_files.cluster_keys("uid-1", CA, ["shop", "deleted"], ["w1"]),
+    *etcd_files.cluster_keys("uid-1", CA, ["shop", "deleted"], {"w1": "uid-2"}),
     ("/registry/leases/kube-node-lease/w1", LEASE),
     ("/registry/namespaces/deleted", None),
 ]
