@@ -5,12 +5,10 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pydantic import AliasPath, Field
-
 from scaler.gateways.kube import ForbiddenError, resources
 from scaler.install.reference import stored
+from scaler.model.pod_addresses import AddressedPod
 from scaler.model.rejoin import is_stray
-from scaler.model.state import ApiObject
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -21,21 +19,7 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 # Limits the cost of status in a large cluster.
-_MAX_PODS = 3000
-
-
-class _PodIp(ApiObject):
-    ip: str
-
-
-class AddressedPod(ApiObject):
-    """A pod with its node and its addresses."""
-
-    namespace: str = Field(default="", validation_alias=AliasPath("metadata", "namespace"))
-    name: str = Field(validation_alias=AliasPath("metadata", "name"))
-    node: str = Field(default="", validation_alias=AliasPath("spec", "nodeName"))
-    host_network: bool = Field(default=False, validation_alias=AliasPath("spec", "hostNetwork"))
-    addresses: tuple[_PodIp, ...] = Field(default=(), validation_alias=AliasPath("status", "podIPs"))
+MAX_PODS = 3000
 
 
 def are_from_node_cidrs(settings: Settings, network: Network) -> bool:
@@ -46,10 +30,11 @@ def are_from_node_cidrs(settings: Settings, network: Network) -> bool:
 
 
 def read(kube: Kube, node: str = "") -> list[AddressedPod]:
-    """Return the running pods of ``node``, or the first ones of the cluster; none for a job that may not list pods."""
-    fields = "status.phase=Running" + (f",spec.nodeName={node}" if node else "")
+    """Return the unfinished pods of ``node``, or the first of the cluster; none for a job that may not list pods."""
+    # A pod is Pending, and has its address, while its init containers run.
+    fields = "status.phase!=Succeeded,status.phase!=Failed" + (f",spec.nodeName={node}" if node else "")
     try:
-        return list(islice(kube.scan(resources.PODS, AddressedPod, fields=fields), _MAX_PODS))
+        return list(islice(kube.scan(resources.PODS, AddressedPod, fields=fields), MAX_PODS))
     except ForbiddenError:
         return []
 
@@ -61,5 +46,5 @@ def find_strays(pods: Iterable[AddressedPod], nodes: Iterable[Node], settings: S
     for pod in pods:
         for address in () if pod.host_network else pod.addresses:
             if is_stray(address.ip, cidrs.get(pod.node, ()), settings.pod_networks):
-                found.setdefault(pod.node, {}).setdefault(f"{pod.namespace}/{pod.name}", address.ip)
+                found.setdefault(pod.node, {}).setdefault(pod.key, address.ip)
     return found

@@ -10,6 +10,7 @@ from pydantic import Field
 from scaler.model.base import AliasedValue, Value
 from scaler.model.etcd import NOSPACE
 from scaler.model.holder import Holder
+from scaler.model.pod_addresses import SharedAddress
 from scaler.model.power import PowerReading
 
 
@@ -284,6 +285,9 @@ class Status(AliasedValue):
     proxy: dict[str, str] = Field(default={})
     hosts: dict[str, str] = Field(default={})
     nodes: tuple[NodeSnapshot, ...] | None = None
+    shared_addresses: tuple[SharedAddress, ...] = ()
+    # In a large cluster, only the addresses of the first pods are compared.
+    pods_truncated: bool = False
     masters: tuple[MasterSnapshot, ...] = ()
     etcd: EtcdSnapshot = EtcdSnapshot()
     balancers: tuple[BalancerSnapshot, ...] = ()

@@ -61,6 +61,7 @@ def problems(status: Status) -> tuple[Problem, ...]:
         *_masters(status, down),
         *_balancers(status, down),
         *_nodes(status),
+        *_shared_addresses(status),
         *_runs(status),
         *_inventory(status),
         *_services(status),
@@ -316,6 +317,35 @@ def _stray_pods(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
             f"{pod} ({address}){more}",
             next=f"repair it: {command}",
         )
+
+
+def _shared_addresses(status: Status) -> Iterator[Problem]:
+    strays: set[str] = set()
+    for node in status.nodes or ():
+        strays.update(node.stray_pods)
+    for shared in status.shared_addresses:
+        # The repair of its node gives a stray pod another address; its deletion would not help.
+        if len(set(shared.pods) - strays) <= 1:
+            continue
+        # If only one pod is deleted, the network may release the address that the other still has.
+        advice = f"delete all of them: {_delete_pods(shared.pods)}"
+        if shared.bare_pods:
+            advice = f"save the manifest of {', '.join(shared.bare_pods)}, which no controller recreates; then {advice}"
+        yield Problem(
+            message=f"pods {', '.join(shared.pods)} share the address {' and '.join(shared.addresses)}, "
+            "so traffic reaches the wrong pod",
+            next=advice,
+        )
+
+
+def _delete_pods(keys: Iterable[str]) -> str:
+    """Return the commands that delete the pods with ``keys`` of the form NAMESPACE/NAME."""
+    commands: dict[str, str] = {}
+    for key in keys:
+        namespace, _, name = key.partition("/")
+        commands.setdefault(namespace, f"scaler kubectl -- -n {namespace} delete pod --ignore-not-found")
+        commands[namespace] += f" {name}"
+    return "; ".join(commands.values())
 
 
 def _requests(node: NodeSnapshot) -> Iterator[Problem]:

@@ -187,6 +187,8 @@ def _combine(
         proxy=_proxies(snapshots),
         hosts={name: snapshot.ssh_error for name, snapshot in snapshots.items()},
         nodes=nodes,
+        shared_addresses=api.shared_addresses,
+        pods_truncated=api.pods_truncated,
         masters=tuple(masters),
         etcd=etcd,
         balancers=tuple(balancers),

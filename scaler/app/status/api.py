@@ -12,6 +12,7 @@ from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
 from scaler.gateways.parallel import Threads, catch_error, run_each
+from scaler.model.pod_addresses import AddressedPod, SharedAddress, find_shared
 from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -49,6 +50,8 @@ class ApiSnapshot:
     network: Network | ScalerError | None = None
     etcd_list: EtcdList | ScalerError | None = None
     pods_error: ScalerError | None = None
+    pods_truncated: bool = False
+    shared_addresses: tuple[SharedAddress, ...] = ()
 
 
 def inspect(session: Session, snapshot: ApiSnapshot) -> None:
@@ -74,14 +77,13 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
         return
     snapshot.answered_by, snapshot.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
     driver, cni_clients = cni.driver_for(cluster.settings.cni), cni.CniClients(cluster, kube, session.ssh, session.etcd)
-    with Threads(2, wait_on_exit=False) as pool:
-        network = pool.submit(catch_error, lambda: driver.read(cni_clients))
+    with Threads(1, wait_on_exit=False) as pool:
         reads: dict[str, Callable[[], Any]] = {
             "requests": lambda: csrs(kube),
             "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
             "journals": lambda: download(kube, session.clock, cluster.name),
-            "network": network.result,
-            "pods": lambda: _read_pods(kube, cluster.settings, network.result()),
+            "network": lambda: driver.read(cni_clients),
+            "pods": lambda: pod_addresses.read(kube),
             "etcd list": lambda: driver.etcd_list(cni_clients),
         }
         # Thousands of Nodes may take all the time that status has, as long as each page arrives in time.
@@ -98,18 +100,26 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
     pods = read["pods"]
     if isinstance(pods, ScalerError):
         snapshot.pods_error, pods = pods, []
-    strays = pod_addresses.find_strays(pods, found, cluster.settings)
+    snapshot.pods_truncated = len(pods) == pod_addresses.MAX_PODS
+    # Only a running kubelet keeps the addresses of its pods up to date.
+    reporting = {node.name for node in found if not node.silent}
+    snapshot.shared_addresses = find_shared(pod for pod in pods if pod.node in reporting)
+    strays = catch_error(lambda: _find_strays(pods, found, cluster.settings, read["network"]))
+    if isinstance(strays, ScalerError):
+        snapshot.pods_error, strays = strays, {}
     snapshot.nodes = tuple(
         _node(node, hosts.get(node.name), pending.get(node.name, Waiting()), strays.get(node.name, {}))
         for node in found
     )
 
 
-def _read_pods(kube: Kube, settings: Settings, network: Network | ScalerError) -> list[pod_addresses.AddressedPod]:
-    """Return the pods whose addresses must lie in their Node's pod CIDRs; none if the network has its own ranges."""
+def _find_strays(
+    pods: Sequence[AddressedPod], known: Sequence[Node], settings: Settings, network: Network | ScalerError
+) -> dict[str, dict[str, str]]:
+    """Return the pods outside their Node's pod CIDRs, by node; none if the network has its own ranges."""
     if isinstance(network, ScalerError) or not pod_addresses.are_from_node_cidrs(settings, network):
-        return []
-    return pod_addresses.read(kube)
+        return {}
+    return pod_addresses.find_strays(pods, known, settings)
 
 
 def _ready_version(kube: Kube) -> str:

@@ -220,6 +220,8 @@ def _lines(status: Status) -> Iterator[Text]:
         yield _line("endpoint", single.message, DOUBT)
         yield _line("", for_cluster(single.next))
     yield _line("network", f"CNI {status.cni}; kube-proxy {_proxy(status)}")
+    if status.pods_truncated:
+        yield _line("", "the cluster has too many pods to compare the addresses of all", DOUBT)
     yield _line("DNS", _dns(status))
     if status.workloads:
         yield _line("kube-system", ", ".join(f"{w.name} {w.ready}/{w.wanted}" for w in status.workloads))
