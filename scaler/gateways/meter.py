@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.model.base import Gauge
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable, Iterator
 
 _EVERY_SECONDS = 1.0
 
@@ -29,6 +29,12 @@ class Meter:
             if not self.total:
                 self._began = self._reported = self._now()
             self.total += size
+
+    def count(self, blocks: Iterable[bytes]) -> Iterator[bytes]:
+        """Yield ``blocks``, and count each one as transferred when the next is requested."""
+        for block in blocks:
+            yield block
+            self.add(len(block))
 
     def add(self, size: int) -> None:
         """Count ``size`` bytes as transferred; after the last one, erase what was reported."""

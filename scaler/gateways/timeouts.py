@@ -14,6 +14,8 @@ from scaler.model.durations import as_factor
 
 VARIABLE = "SCALER_TIMEOUT_FACTOR"
 HINT = f"raise timeout_factor in the inventory, or set {VARIABLE}"
+# The slowest that a busy disk is expected to read, hash or rewrite a database.
+BYTES_PER_SECOND = 10 << 20
 _factor = 1.0
 
 
@@ -36,6 +38,11 @@ def set_factor(of_inventory: float = 1.0) -> None:
 def factor() -> float:
     """Return the factor that is in effect."""
     return _factor
+
+
+def seconds_for(size_bytes: int, base: float = 60) -> int:
+    """Return the plain seconds for one pass over ``size_bytes`` of data; ``base`` is the timeout without any data."""
+    return math.ceil(base) + size_bytes // BYTES_PER_SECOND
 
 
 def scaled(seconds: float) -> Exact:

@@ -6,12 +6,12 @@ import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler.errors import UnreachableError
+from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import SshResult
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
     from pathlib import Path
 
     from scaler.gateways.ssh.stream import Stream
@@ -166,6 +166,17 @@ class FakeSsh:
 
     def fetch(self, host: Host, path: str, target: Path, _meter: object = None) -> None:
         target.write_text(self.machines[host.name].files[path])
+
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+        """Yield the output of ``cat``, which is Latin-1."""
+        result = self.run(host, ["cat", path])
+        if result.status != 0:
+            raise ScalerError(f"{host.name}: {path} cannot be read: {result.err}")
+        yield result.out.encode("latin-1")
+
+    def feed(self, host: Host, argv: Sequence[str], blocks: Iterable[bytes], *, timeout: float) -> SshResult:
+        """Run a command with the blocks as Latin-1."""
+        return self.run(host, argv, stdin=b"".join(blocks).decode("latin-1"), timeout=timeout)
 
     def _probe(self, machine: FakeMachine) -> SshResult:
         if machine.probe_status:

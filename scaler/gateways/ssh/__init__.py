@@ -12,7 +12,8 @@ import secrets
 import shlex
 import socket
 import time
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
+from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 import paramiko
@@ -23,12 +24,12 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.known_hosts import keys_of
 from scaler.gateways.ssh.shared import SharedClients, begin_command, is_open, isolated
 from scaler.gateways.ssh.stream import ChannelStream
-from scaler.gateways.timeouts import HINT, Exact, limit_text, scaled
+from scaler.gateways.timeouts import HINT, Exact, limit_text, scaled, seconds_for
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
@@ -45,10 +46,10 @@ BUSY_TIMEOUT = 30.0
 _DNS = "correct the name, or add it to DNS"
 _KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
 _SLOW = f"if the host is only slow, {HINT}"
-_BLOCK = 1 << 20
+BLOCK_BYTES = 1 << 18
 # How many connections one command tries while other threads take their sessions.
 _CONNECTIONS = 10
-# The timeout of a copy that receives no data.
+# The timeout of a copy that sends or receives no data.
 _STREAM_SECONDS = 60.0
 # PAM delays the response to a wrong password.
 _SUDO_SECONDS = 20.0
@@ -118,7 +119,17 @@ class SshFiles(Ssh, Protocol):
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically."""
 
 
-class KnowingSsh(StreamingSsh, SshFiles, Protocol):
+class BlockSsh(Protocol):
+    """SSH for data that does not fit in memory."""
+
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+        """Yield the content of the file ``path`` of ``host``."""
+
+    def feed(self, host: Host, argv: Sequence[str], blocks: Iterable[bytes], *, timeout: float) -> SshResult:
+        """Run ``argv`` as root on ``host`` with ``blocks`` as its input; ``timeout`` applies after the last one."""
+
+
+class KnowingSsh(StreamingSsh, SshFiles, BlockSsh, Protocol):
     """SSH with the names of the hosts that accepted a login."""
 
     answered: set[str]
@@ -230,6 +241,20 @@ def _send(writer: paramiko.channel.ChannelStdinFile, text: str) -> None:
         pass
 
 
+def _send_blocks(channel: paramiko.Channel, blocks: Iterable[bytes]) -> None:
+    """Like ``_send``, for input of any size."""
+    for block in blocks:
+        try:
+            channel.sendall(block)
+        except OSError:
+            if channel.closed:
+                return
+            raise
+        if channel.exit_status_ready():
+            break
+    channel.shutdown_write()
+
+
 class ParamikoSsh:
     """SSH by paramiko; connections stay open until ``close``. ``answered`` are the names of hosts with a login.
 
@@ -249,26 +274,82 @@ class ParamikoSsh:
         run twice. Raises other kinds of UnreachableError, also for host keys, login and sudo, if it did not start.
         """
         line, before = _as_root(host.connection, argv)
-        try:
+        with self._running(host, argv[0], timeout):
             writer, reader, errors = self._start(host, line, timeout)
             _send(writer, before + stdin)
-            out = reader.read().decode(errors="replace")
-            err = errors.read().decode(errors="replace")
-            result = SshResult(reader.channel.recv_exit_status(), out, err)
+            return self._result(host, argv[0], reader, errors)
+
+    def feed(self, host: Host, argv: Sequence[str], blocks: Iterable[bytes], *, timeout: float) -> SshResult:
+        """Like ``run``, with ``blocks`` as the input; ``timeout`` applies after the last one.
+
+        The command must print little before it has read them. Raises LostError if it stops reading.
+        """
+        line, before = _as_root(host.connection, argv)
+        with self._running(host, argv[0], timeout):
+            writer, reader, errors = self._start(host, line, _STREAM_SECONDS)
+            # If the source of the blocks fails, this ends the command's input.
+            with closing(writer.channel) as channel:
+                with self._copying(host, "a file to it"):
+                    _send_blocks(channel, chain([before.encode()], blocks))
+                channel.settimeout(scaled(timeout))
+                return self._result(host, argv[0], reader, errors)
+
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+        """Yield the content of the file ``path`` of ``host``; raises LostError if the stream stalls or breaks."""
+        line, before = _as_root(host.connection, ["cat", path])
+        with self._copying(host, path):
+            writer, reader, errors = self._start(host, line, _STREAM_SECONDS)
+            with closing(reader.channel) as channel:
+                _send(writer, before)
+                _skip_greeting(reader)
+                while block := reader.read(BLOCK_BYTES):
+                    yield block
+                reason = errors.read().decode(errors="replace").strip()
+                status = channel.recv_exit_status()
+            if status < 0:
+                raise EOFError("the connection was closed")
+        if status != 0:
+            raise ScalerError(f"{host.name}: {path} cannot be read: {reason}")
+
+    @contextmanager
+    def _copying(self, host: Host, what: str) -> Iterator[None]:
+        """Turn the errors of a stream into LostError, and close its connection."""
+        try:
+            yield
+        except (paramiko.SSHException, OSError, EOFError) as e:
+            self._forget(host)
+            raise LostError(
+                f"{host.name}: lost while copying {what}: {_why(e, _STREAM_SECONDS)}",
+                hint=f"check its disk and its network; {_SLOW}",
+            ) from e
+
+    @contextmanager
+    def _running(self, host: Host, program: str, timeout: float) -> Iterator[None]:
+        """Turn the errors of a command's connection into scaler's, and close that connection."""
+        try:
+            yield
         except _NoChannelError as e:
             self._forget(host)
             raise UnreachableError(f"{host.name}: no command begins there: {e}") from e
         except TimeoutError as e:
             self._forget(host)
-            why = f"{argv[0]} started, but timed out: no output for {limit_text(timeout)}"
+            why = f"{program} started, but timed out: no output for {limit_text(timeout)}"
             raise LostError(f"{host.name}: {why}", hint=f"check its load and its network; {_SLOW}") from e
         except (paramiko.SSHException, OSError, EOFError) as e:
             self._forget(host)
-            raise LostError(f"{host.name}: lost while running {argv[0]}: {_why(e)}") from e
+            raise LostError(f"{host.name}: lost while running {program}: {_why(e)}") from e
+
+    def _result(
+        self, host: Host, program: str, reader: paramiko.ChannelFile, errors: paramiko.ChannelFile
+    ) -> SshResult:
+        """Wait for the end of a command, and return its own output."""
+        out = reader.read().decode(errors="replace")
+        err = errors.read().decode(errors="replace")
+        result = SshResult(reader.channel.recv_exit_status(), out, err)
         if result.status < 0:
             # The channel was closed without an exit status: the host or its sshd has stopped.
             self._forget(host)
-            raise LostError(f"{host.name}: lost while running {argv[0]}")
+            raise LostError(f"{host.name}: lost while running {program}")
         _, began, out = result.out.partition(f"{_BEGIN}\n")
         if not began:
             raise _no_shell(host, result)
@@ -293,20 +374,18 @@ class ParamikoSsh:
 
         Raises IntegrityError if the copy does not have the digest of ``sha256sum`` on the host.
         """
-        output = self.run(host, ["sha256sum", path], timeout=600)
+        size_bytes = int(self.run(host, ["stat", "-L", "-c", "%s", path]).out or 0)
+        output = self.run(host, ["sha256sum", path], timeout=seconds_for(size_bytes, 600))
         if output.status != 0:
             raise ScalerError(f"{host.name}: {path} cannot be read: {output.err.strip()}")
         if meter:
-            meter.expect(int(self.run(host, ["stat", "-L", "-c", "%s", path]).out or 0))
-        line, before = _as_root(host.connection, ["cat", path])
+            meter.expect(size_bytes)
         partial = target.with_name(f".{target.name}.partial")
         found = hashlib.sha256()
         try:
-            writer, reader, _ = self._start(host, line, _STREAM_SECONDS)
-            _send(writer, before)
-            _skip_greeting(reader)
-            with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-                while block := reader.read(_BLOCK):
+            descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+            with os.fdopen(descriptor, "wb") as file, closing(self.read_blocks(host, path)) as blocks:
+                for block in blocks:
                     found.update(block)
                     file.write(block)
                     if meter:
@@ -316,9 +395,9 @@ class ParamikoSsh:
             if found.hexdigest() != output.out.split()[0].lstrip("\\"):
                 raise IntegrityError(f"{host.name}: {path} did not arrive whole", hint="run the same command again")
             partial.replace(target)
-        except (TimeoutError, paramiko.SSHException, EOFError) as e:
-            self._forget(host)
-            raise UnreachableError(f"{host.name}: lost while copying {path}: {_why(e, _STREAM_SECONDS)}") from e
+        except LostError as e:
+            # Reading has changed nothing on the host.
+            raise UnreachableError(e.message, hint=e.hint) from e
         except OSError as e:
             raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
         finally:
@@ -609,6 +688,16 @@ class RetryingSsh:
     def fetch(self, host: Host, path: str, target: Path, meter: Meter | None = None) -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine, without a retry."""
         self._ssh.fetch(host, path, target, meter)
+
+    def read_blocks(self, host: Host, path: str) -> Generator[bytes, None, None]:
+        """Wait until ``host`` answers, and yield the content of its file ``path``, without a retry."""
+        self.run(host, ["true"])
+        return self._ssh.read_blocks(host, path)
+
+    def feed(self, host: Host, argv: Sequence[str], blocks: Iterable[bytes], *, timeout: float) -> SshResult:
+        """Wait until ``host`` answers, and run ``argv`` with ``blocks`` as its input, without a retry."""
+        self.run(host, ["true"])
+        return self._ssh.feed(host, argv, blocks, timeout=timeout)
 
 
 def run_with_retries(

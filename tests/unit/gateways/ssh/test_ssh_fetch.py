@@ -40,6 +40,9 @@ class Channel:
         if text and self._status:
             raise OSError("Socket is closed")
 
+    def close(self) -> None:
+        self._data.close()
+
     def shutdown_write(self) -> None:
         pass
 
@@ -150,7 +153,7 @@ def test_a_user_who_is_not_root_reads_by_sudo(tmp_path: Path, shell: Shell, remo
     ssh._clients.get("m1", lambda: cast("paramiko.SSHClient", shell))
     with pytest.raises(ScalerError):
         ssh.fetch(host("m1", 1, user="ops"), str(remote) + ".no", tmp_path / "etcd.db")
-    assert "; sudo -n -- sha256sum" in shell.lines[0]
+    assert "; sudo -n -- stat" in shell.lines[0]
 
 
 def test_a_missing_file_is_reported_with_the_hosts_message(ssh: ParamikoSsh, tmp_path: Path) -> None:
@@ -165,7 +168,7 @@ def test_a_file_that_changed_on_the_way_is_refused_and_the_old_one_stays(
     (tmp_path / "etcd.db").write_text("old")
 
     def changes() -> None:
-        remote.write_bytes(b"other")
+        remote.write_bytes(remote.read_bytes() + b"more")
 
     shell.between.append(changes)
     with pytest.raises(IntegrityError, match="did not arrive whole"):
