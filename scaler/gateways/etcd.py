@@ -15,10 +15,13 @@ from urllib.parse import urlsplit
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.errors import ScalerError, UnreachableError
+from scaler.errors import PreflightError, ScalerError, UnreachableError
+from scaler.gateways import snapshot_space
 from scaler.gateways.clock import retry
+from scaler.gateways.meter import Meter
 from scaler.gateways.ssh import LostError, host_script, is_away
-from scaler.gateways.timeouts import Exact, limit_text, scaled_int
+from scaler.gateways.timeouts import Exact, limit_text, scaled_int, seconds_for
+from scaler.model.base import Gauge
 from scaler.model.etcd import (
     Alarms,
     EndpointHash,
@@ -36,18 +39,18 @@ from scaler.model.inventory import EtcdClient
 from scaler.plan.etcd_versions import parse
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.ssh import SshFiles
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
 
 PKI = "/etc/etcd/pki"
 LOCAL = "https://127.0.0.1:2379"
 _SECONDS = 6
-# These subcommands take longer, the larger the database is.
-_SLOW, _SLOW_SECONDS = ("compact", "defrag"), 600
+# For commands that write the whole database, before the time for its size is added.
+_SLOW_SECONDS = 600
 _COMPACTED = "required revision has been compacted"
 # The log of etcdctl if nothing listens on the member's port has one of these, depending on subcommand and version.
 _SILENT = ("connection refused", "all SubConns are in TransientFailure")
@@ -140,7 +143,7 @@ class Etcd(Protocol):
     def including(self, hosts: Iterable[Host]) -> Etcd:
         """Return a client for the same etcd that also uses the new members on ``hosts``."""
 
-    def snapshot(self, target: Path) -> SnapshotStatus:
+    def snapshot(self, target: Path, progress: Callable[[str], None] = ...) -> SnapshotStatus:
         """Save a verified snapshot of a voting member to ``target`` on this machine."""
 
 
@@ -148,7 +151,8 @@ class Etcdctl:
     """etcdctl on the first of ``hosts`` that answers.
 
     If one of them has answered before and now none does, requests are retried for ``retry_seconds``. ``seconds`` is
-    the timeout of each etcdctl command, ``client`` how it connects to the member on its own host.
+    the timeout of each etcdctl command; those that handle the whole database get more, by its size. ``client`` is how
+    etcdctl connects to the member on its own host.
     """
 
     def __init__(
@@ -217,7 +221,9 @@ class Etcdctl:
         urls = [m.client_urls[0] for m in members if m.client_urls]
         if not urls:
             return {}
-        result = self._validate(_HASHES, self._call(["endpoint", "hashkv", f"--rev={revision}"], urls, partial=True))
+        seconds = seconds_for(self._database_bytes(urls), self._seconds)
+        output = self._call(["endpoint", "hashkv", f"--rev={revision}"], urls, partial=True, seconds=seconds)
+        result = self._validate(_HASHES, output)
         return {each.hashed.header.member_id: each.hashed for each in result}
 
     def add_learner(self, peer_url: str) -> MemberList:
@@ -245,15 +251,17 @@ class Etcdctl:
 
     def compact(self, revision: int) -> None:
         """Delete the history before ``revision``, unless that is done already."""
+        seconds = seconds_for(self._database_bytes(), _SLOW_SECONDS)
         try:
-            self._call(["compact", str(revision), "--physical"])
+            self._call(["compact", str(revision), "--physical"], seconds=seconds)
         except EtcdError as e:
             if _COMPACTED not in e.message:
                 raise
 
     def defragment(self, member: Member) -> None:
         """Rewrite a member's database without its unused pages; the member answers no request meanwhile."""
-        self._change(["defrag"], member.client_urls[:1])
+        urls = member.client_urls[:1]
+        self._call(["defrag"], urls, repeatable=False, seconds=seconds_for(self._database_bytes(urls), _SLOW_SECONDS))
 
     def disarm(self) -> None:
         """Disarm all alarms of all members."""
@@ -282,24 +290,31 @@ class Etcdctl:
         other._hosts = (*self._hosts, *hosts)  # noqa: SLF001 - as above
         return other
 
-    def snapshot(self, target: Path) -> SnapshotStatus:
-        """Save a snapshot on a member, verify its digest there, copy it to ``target`` and verify the copy."""
-        host = self._first_answering()
-        created = self._ssh.run(host, ["mktemp", "-d", "/var/tmp/scaler-snapshot.XXXXXX"])  # noqa: S108 - by mktemp
+    def snapshot(self, target: Path, progress: Callable[[str], None] = lambda _: None) -> SnapshotStatus:
+        """Save a snapshot on a member, verify its digest there, copy it to ``target`` and verify the copy.
+
+        Raises PreflightError, before anything is written, if this machine or every member lacks the room.
+        """
+        host, before = self._first_with_room()
+        snapshot_space.must_fit_here(target.parent, before.db_size)
+        created = self._ssh.run(host, ["mktemp", "-d", f"{snapshot_space.DIRECTORY}/{snapshot_space.PREFIX}XXXXXX"])
         if created.status != 0:
             raise EtcdError(f"{host.name}: cannot create a directory for the snapshot: {created.err.strip()}")
         remote = created.out.strip()
         path = f"{remote}/etcd.db"
+        seconds = seconds_for(before.db_size, _SLOW_SECONDS)
         try:
-            (before,) = self._validate(_STATUS, self._run_on(host, ["endpoint", "status"], [LOCAL]))
-            self._run_on(host, ["snapshot", "save", path], [LOCAL], timeout=600)
-            result = self._verify_snapshot(host, path, before.status.header.revision)
-            self._ssh.fetch(host, path, target)
+            progress(Gauge(f"{host.name}: saving {before.db_size / 1e6:.0f} MB"))
+            self._run_on(host, ["snapshot", "save", path], [LOCAL], seconds=seconds)
+            progress(Gauge(f"{host.name}: verifying the snapshot"))
+            result = self._verify_snapshot(host, path, before.header.revision, seconds)
+            self._ssh.fetch(host, path, target, Meter(f"copying from {host.name}", progress))
             return result
         finally:
+            progress(Gauge())
             self._ssh.run(host, ["rm", "-rf", remote])
 
-    def _verify_snapshot(self, host: Host, path: str, reached: int) -> SnapshotStatus:
+    def _verify_snapshot(self, host: Host, path: str, reached: int, seconds: int) -> SnapshotStatus:
         """Return the status of a snapshot; raises EtcdError if it is damaged.
 
         Since 3.6 etcdutl has this subcommand instead of etcdctl, and not every member has etcdutl. Without it, the
@@ -309,28 +324,42 @@ class Etcdctl:
         # During an upgrade, a member may have a newer version than the inventory.
         for tool in ("etcdutl", *(["etcdctl"] if parse(self._version) < (3, 6, 0) else [])):
             command = [*self._program(host, tool), "snapshot", "status", path, "-w", "json"]
-            result = self._ssh.run(host, command, timeout=600)
+            result = self._ssh.run(host, command, timeout=seconds)
             if result.status == 0:
                 return self._parse(SnapshotStatus, result.out)
             if result.status != _NO_PROGRAM:
                 raise EtcdError(f"{host.name}: the snapshot is damaged: {_reason(result.err)}")
-        digests = self._ssh.run(host, ["sh", "-c", _DIGESTS, "sh", path], timeout=600).out.split()
+        digests = self._ssh.run(host, ["sh", "-c", _DIGESTS, "sh", path], timeout=seconds).out.split()
         if len(digests) != 2 or digests[0] != digests[1]:  # noqa: PLR2004 - of the data, and at its end
             raise EtcdError(f"{host.name}: the snapshot is damaged: its digest does not match its data")
         return SnapshotStatus(hash=int(digests[0][:8], 16), revision=reached)
 
-    def _first_answering(self) -> Host:
-        """Return the first host whose member answers; raises the error of the last one if none does."""
+    def _first_with_room(self) -> tuple[Host, MemberStatus]:
+        """Return the first host whose member answers, and that has room for a snapshot, with that member's status."""
         error: ScalerError = EtcdError("the inventory has no etcd member")
+        full: list[PreflightError] = []
         for host in self._hosts:
             try:
-                self._run_on(host, ["endpoint", "status"], [LOCAL])
+                (endpoint,) = self._validate(_STATUS, self._run_on(host, ["endpoint", "status"], [LOCAL]))
+                if endpoint.status.learner:
+                    error = EtcdError(f"{host.name} is a learner, which serves no snapshot")
+                    continue
+                snapshot_space.must_fit_on_member(self._ssh, host, endpoint.status.db_size)
+            except PreflightError as e:
+                full.append(e)
             except ScalerError as e:
                 error = e
             else:
                 self._prefer(host)
-                return host
+                return host, endpoint.status
+        if full:
+            raise PreflightError("\n".join(refusal.message for refusal in full), hint=full[0].hint)
         raise error
+
+    def _database_bytes(self, urls: Sequence[str] = ()) -> int:
+        """Return the size of the largest database at ``urls``; without any, that of the first member that answers."""
+        endpoints = self._validate(_STATUS, self._call(["endpoint", "status"], urls, partial=True))
+        return max((endpoint.status.db_size for endpoint in endpoints), default=0)
 
     def _change(self, argv: Sequence[str], endpoints: Sequence[str] = ()) -> str:
         """Run a command that must not run twice.
@@ -340,7 +369,13 @@ class Etcdctl:
         return self._call(argv, endpoints, repeatable=False)
 
     def _call(
-        self, argv: Sequence[str], endpoints: Sequence[str] = (), *, partial: bool = False, repeatable: bool = True
+        self,
+        argv: Sequence[str],
+        endpoints: Sequence[str] = (),
+        *,
+        partial: bool = False,
+        repeatable: bool = True,
+        seconds: int = 0,
     ) -> str:
         """Run etcdctl on a member's host; try the next host if that fails, unless a change may have been made."""
 
@@ -352,7 +387,7 @@ class Etcdctl:
             )
 
         def call() -> str:
-            return self._try_hosts(argv, endpoints, partial=partial, repeatable=repeatable)
+            return self._try_hosts(argv, endpoints, partial=partial, repeatable=repeatable, seconds=seconds)
 
         if self._clock is None or not self._answered:
             return call()
@@ -362,12 +397,14 @@ class Etcdctl:
             self._answered = not is_transient(e)
             raise
 
-    def _try_hosts(self, argv: Sequence[str], endpoints: Sequence[str], *, partial: bool, repeatable: bool) -> str:
+    def _try_hosts(
+        self, argv: Sequence[str], endpoints: Sequence[str], *, partial: bool, repeatable: bool, seconds: int
+    ) -> str:
         unreachable: ScalerError = EtcdError("the inventory has no etcd member")
         failed: EtcdError | None = None
         for host in self._hosts:
             try:
-                result = self._run_on(host, argv, endpoints or [LOCAL], partial=partial)
+                result = self._run_on(host, argv, endpoints or [LOCAL], partial=partial, seconds=seconds)
             except EtcdError as e:
                 # A member that was removed, or is cut off from the others, may still listen.
                 if endpoints or not repeatable:
@@ -398,16 +435,17 @@ class Etcdctl:
         endpoints: Sequence[str],
         *,
         partial: bool = False,
-        timeout: float = 30,
+        seconds: int = 0,
     ) -> str:
         own = self._client
         tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
-        seconds = _SLOW_SECONDS if argv[0] in _SLOW else self._seconds
+        seconds = seconds or self._seconds
         limits = [f"--command-timeout={scaled_int(seconds)}s", f"--dial-timeout={scaled_int(3)}s"]
         timeouts = [] if argv[0] == "snapshot" else limits
         urls = ",".join(own.url(host) if url == LOCAL else url for url in endpoints)
         command = [*self._program(host, "etcdctl"), *tls, f"--endpoints={urls}", *timeouts, *argv, "-w", "json"]
-        result = self._ssh.run(host, command, timeout=max(timeout, seconds + 10))
+        # etcdctl queries one endpoint after the other, each with the whole timeout.
+        result = self._ssh.run(host, command, timeout=max(30, seconds * len(endpoints) + 10))
         if result.status != 0 and not (partial and result.out.strip().startswith("[")):
             if endpoints == [LOCAL] and any(sign in result.err for sign in _SILENT):
                 raise SilentError(f"{host.name}: etcd does not answer there: {_reason(result.err)}")
@@ -431,6 +469,15 @@ class Etcdctl:
             return adapter.validate_json(text.strip() or "{}")
         except ValidationError as e:
             raise EtcdError(f"cannot parse the output of etcdctl: {e.errors(include_url=False)[0]['msg']}") from e
+
+
+def etcdctl_line(settings: Settings, host: Host) -> str:
+    """Return the command with which an operator on ``host`` connects to its member."""
+    own = settings.etcd_client or EtcdClient()
+    root = '"/proc/$(pgrep -xo etcd)/root"' if own.in_pod else ""
+    program = f"{own.bin_dir or settings.bin_dir}/etcdctl"
+    tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
+    return f"ETCDCTL_API=3 {root}{shlex.join([program, f'--endpoints={own.url(host)}', *tls])}"
 
 
 def _reason(err: str) -> str:

@@ -223,7 +223,8 @@ class FakeEtcd:
         self.left_out |= {host.name for host in hosts}
         return self
 
-    def snapshot(self, target: Path) -> SnapshotStatus:
+    def snapshot(self, target: Path, progress: Callable[[str], None] = lambda _: None) -> SnapshotStatus:
+        progress("saving the snapshot")
         target.write_bytes(b"snapshot")
         self.snapshots.append(target)
         return SnapshotStatus(hash=1, revision=self.revision)

@@ -2,12 +2,14 @@ from __future__ import annotations
 
 import hashlib
 import json
+import shutil
 import tempfile
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.errors import IntegrityError, UnreachableError
+from scaler.errors import IntegrityError, PreflightError, UnreachableError
+from scaler.gateways import snapshot_space
 from scaler.gateways.etcd import Etcdctl, EtcdError
 from scaler.gateways.local.process import run
 from scaler.gateways.ssh import LostError, SshResult
@@ -58,9 +60,11 @@ class Shells:
         self.returns: dict[str, int] = {}
         self.loses: set[str] = set()
         self.version = "3.4.23"
+        self.database_bytes = 581632
+        self.free_bytes = {"m1": 1 << 60, "m2": 1 << 60}
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        del stdin, timeout
+        del stdin
         if self.returns.get(host.name):
             self.returns[host.name] -= 1
             raise UnreachableError(f"{host.name}: SSH does not answer: no answer")
@@ -69,13 +73,15 @@ class Shells:
         match list(argv):
             case ["mktemp", "-d", template]:
                 return SshResult(0, template.replace("XXXXXX", "abcdef") + "\n", "")
+            case ["sh", "-c", snapshot_space.FREE_SPACE, _]:
+                return SshResult(0, f"{self.free_bytes[host.name] // 4096} 4096\n", "")
             case ["rm", "-rf", path]:
                 self.files = {name: data for name, data in self.files.items() if not name.startswith(path)}
                 return SshResult(0, "", "")
             case ["sh", "-c", _, "sh", tool, "snapshot", "status", path, "-w", "json"]:
                 return self._snapshot_status(tool, path)
             case ["sh", "-c", _, "sh", "/opt/bin/etcdctl", *rest]:
-                return self._etcdctl(host, rest)
+                return self._timed_out(rest, timeout) or self._etcdctl(host, rest)
             case ["sh", "-c", script, "sh", path]:
                 with tempfile.NamedTemporaryFile() as file:
                     file.write(self.files[path])
@@ -88,6 +94,18 @@ class Shells:
         if self.damaged:
             raise IntegrityError(f"{path} did not arrive whole")
         target.write_bytes(self.files[path])
+
+    def _timed_out(self, words: list[str], timeout: float) -> SshResult | None:
+        """Handle the whole database with 12 MiB a second, on one endpoint after the other."""
+        if not {"hashkv", "defrag", "compact", "save"} & set(words):
+            return None
+        options = dict(word.split("=") for word in words if "=" in word)
+        seconds = self.database_bytes / (12 << 20)
+        if seconds > float(options.get("--command-timeout", "inf").removesuffix("s")):
+            return SshResult(1, "", HANGS)
+        if seconds * len(options["--endpoints"].split(",")) > timeout:
+            raise LostError("etcdctl started, but timed out")
+        return None
 
     def _etcdctl(self, host: Host, words: list[str]) -> SshResult:
         assert words[-2:] == ["-w", "json"]
@@ -142,6 +160,8 @@ class Shells:
             ]
         else:
             output = [status(ids[e], e) for e in up]
+            for endpoint in output:
+                endpoint["Status"]["dbSize"] = self.database_bytes
         lost = len(up) < len(endpoints)
         return SshResult(int(lost), json.dumps(output) if output else "null", REFUSED if lost else "")
 
@@ -152,6 +172,8 @@ class Shells:
     def _compact(self, verb: list[str], endpoints: list[str]) -> SshResult:
         del verb, endpoints
         return SshResult(int(bool(self.refuses)), "", self.refuses)
+
+    _defrag = _compact
 
     def _snapshot(self, verb: list[str], endpoints: list[str]) -> SshResult:
         assert endpoints == ["https://127.0.0.1:2379"]
@@ -395,6 +417,43 @@ def test_the_digest_of_each_members_data_is_returned(etcd: Etcdctl) -> None:
     hashes = etcd.hashes(etcd.members(), 419)
     assert {(each.hash, each.compact_revision) for each in hashes.values()} == {(7, 3)}
     assert set(hashes) == {M1, M2}
+
+
+def test_the_members_get_the_time_to_hash_a_large_database(etcd: Etcdctl, shells: Shells) -> None:
+    shells.database_bytes = 8 << 30
+    assert set(etcd.hashes(etcd.members(), 419)) == {M1, M2}
+
+
+def test_a_large_database_is_compacted_defragmented_and_saved(
+    etcd: Etcdctl, shells: Shells, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shells.database_bytes = 8 << 30
+    usage = shutil.disk_usage(tmp_path)._replace(free=9 << 30)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
+    messages: list[str] = []
+    etcd.compact(419)
+    etcd.defragment(etcd.members()[0])
+    assert etcd.snapshot(tmp_path / "etcd.db", messages.append).revision == 419
+    assert naming("m1", "8590 MB") in messages
+
+
+def test_a_snapshot_is_taken_only_on_a_member_with_room(etcd: Etcdctl, shells: Shells, tmp_path: Path) -> None:
+    shells.database_bytes = 50 << 20
+    shells.free_bytes = {"m1": 60 << 20, "m2": 10 << 20}
+    with pytest.raises(PreflightError) as refused:
+        etcd.snapshot(tmp_path / "etcd.db")
+    assert refused.value.message.splitlines() == [naming("m1", "60 MiB", "178 MiB"), naming("m2", "10 MiB")]
+    shells.free_bytes["m2"] = 178 << 20
+    etcd.snapshot(tmp_path / "etcd.db")
+    assert [name for name, line in shells.lines if line.startswith("snapshot")] == ["m2"]
+
+
+def test_no_snapshot_is_taken_without_room_on_this_machine(etcd: Etcdctl, shells: Shells, tmp_path: Path) -> None:
+    shells.database_bytes = shutil.disk_usage(tmp_path).total
+    with pytest.raises(PreflightError) as refused:
+        etcd.snapshot(tmp_path / "etcd.db")
+    assert refused.value.message == naming(str(tmp_path), "this machine")
+    assert not any(line.startswith("snapshot") for _, line in shells.lines)
 
 
 def test_a_snapshot_is_copied_here_and_deleted_on_the_host(etcd: Etcdctl, shells: Shells, tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.gateways import snapshot_space
 from scaler.gateways.etcd import Etcdctl, EtcdError
 from scaler.gateways.local.process import run
 from scaler.gateways.ssh import SshResult
@@ -46,6 +47,8 @@ class Login:
         del host
         if argv[0] in {"mktemp", "rm"}:
             return SshResult(0, "/var/lib/snapshot\n", "")
+        if snapshot_space.FREE_SPACE in argv:
+            return SshResult(0, "1000000 4096\n", "")
         result = run(argv, stdin=stdin, timeout=timeout, check=False, env=self.variables)
         return SshResult(result.status, result.out, result.err)
 
