@@ -22,13 +22,15 @@ if TYPE_CHECKING:
 def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     """Read the database of each member, and return the plan; nothing is changed.
 
-    Raises GuardError if etcd would lose quorum, and PreflightError if a disk is too small, or if only members with an
-    unsafe version need it.
+    Raises GuardError if etcd would lose quorum, or stay full because of a learner. Raises PreflightError if a disk is
+    too small, or if only members with an unsafe version need it.
     """
     progress("reading etcd's members")
     etcd = session.etcd
     state = health.with_quotas(etcd, etcd.inspect())
     defrag.must_allow(state)
+    if state.is_full:
+        defrag.must_have_no_full_learner(session.cluster, state)
     hosts = {member.id: host for host in session.cluster.etcd if (member := state.at(health.peer_url(host)))}
     databases = {member: _database(state, member, hosts.get(member.id)) for member in state.members}
     chosen = [member for member, each in databases.items() if not each.skipped]

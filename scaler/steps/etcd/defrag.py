@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, PreflightError, StepError
+from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.ssh import host_script
-from scaler.gateways.timeouts import limit_text
+from scaler.gateways.timeouts import limit_text, seconds_for
 from scaler.model.base import Value
 from scaler.model.etcd import NOSPACE
 from scaler.plan import quorum
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.etcd import EtcdState, Member
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
     from scaler.steps.base import Failures, StepContext
 
 CATCH_UP_SECONDS = 120.0
@@ -69,6 +70,30 @@ def must_have_room(ssh: Ssh, host: Host, used_bytes: int) -> None:
         )
 
 
+def must_have_no_full_learner(cluster: Cluster, state: EtcdState) -> None:
+    """Raise GuardError if a learner would raise the alarm again: etcd does not defragment learners."""
+    for learner in (member for member in state.members if member.learner and member.id in state.status):
+        size, quota = state.status[learner.id].db_size, health.quota_of(state, learner)
+        if 0 < quota <= size:
+            host = _healthy_host(cluster, state)
+            raise GuardError(
+                f"etcd stays full while it has the learner {learner.called}, which cannot be defragmented: "
+                f"its database has {size >> 20} MiB, and a quota of {quota >> 20} MiB",
+                hint=f"remove the learner, which does not count for quorum; as root on {host.name}:\n"
+                f"    {etcdctl_line(cluster.settings, host)} member remove {learner.hex}\n"
+                "then: scaler defrag",
+            )
+
+
+def _healthy_host(cluster: Cluster, state: EtcdState) -> Host:
+    """Return the host of a healthy voting member; the first host if the inventory has none of them."""
+    for host in cluster.etcd:
+        member = state.at(health.peer_url(host))
+        if member and member.id in state.healthy:
+            return host
+    return cluster.etcd[0]
+
+
 class CompactEtcd(FixedDescription, NoUndo):
     """Ensure that etcd keeps no history before its current revision."""
 
@@ -105,6 +130,7 @@ class DefragmentMember(FixedDescription, NoUndo):
         must_allow(state, [member])
         before = state.status[member.id]
         must_have_room(context.ssh, host, before.db_size_in_use)
+        context.say(f"{host.name}: rewriting {before.db_size_in_use >> 20} MiB")
         context.etcd.defragment(member)
         after = before
 
@@ -117,9 +143,11 @@ class DefragmentMember(FixedDescription, NoUndo):
             lag = max(status.applied for status in now.status.values()) - after.applied
             return f"it lags {lag} entries behind" if lag > health.MAX_LAG else ""
 
-        if why := health.converge(context.clock, why_not_back, timeout=CATCH_UP_SECONDS, every=1.0):
+        # A member that has fallen far behind gets the whole database from the leader.
+        seconds = seconds_for(before.db_size, CATCH_UP_SECONDS)
+        if why := health.converge(context.clock, why_not_back, timeout=seconds, every=1.0):
             raise StepError(
-                f"{host.name} is not healthy {limit_text(CATCH_UP_SECONDS)} after it was defragmented: {why}",
+                f"{host.name} is not healthy {limit_text(seconds)} after it was defragmented: {why}",
                 hint=f"journalctl -u etcd on {host.name}",
             )
         context.measures.setdefault("freed_bytes", {})[host.name] = max(before.db_size - after.db_size, 0)
@@ -141,6 +169,7 @@ class DisarmAlarm(FixedDescription, NoUndo):
         state = health.with_quotas(context.etcd, context.etcd.inspect())
         # etcdctl disarms all kinds of alarms.
         must_allow(state)
+        must_have_no_full_learner(context.cluster, state)
         for member in (m for m in state.members if m.id in state.status):
             size, quota = state.status[member.id].db_size, health.quota_of(state, member)
             fill = f"the database of {member.called} has {size >> 20} MiB, and a quota of {quota >> 20} MiB"
@@ -149,7 +178,8 @@ class DisarmAlarm(FixedDescription, NoUndo):
                     f"etcd is still full and takes no writes: {fill}", hint=f"{MORE_SPACE}; then: scaler defrag"
                 )
             if health.is_full(size, quota):
-                context.warn(f"etcd will soon be full again: {fill}; {MORE_SPACE}")
+                advice = "remove this learner, which cannot be defragmented" if member.learner else MORE_SPACE
+                context.warn(f"etcd will soon be full again: {fill}; {advice}")
         context.etcd.disarm()
         return {}
 

@@ -14,6 +14,7 @@ from scaler.model.etcd import Alarm
 from scaler.plan.etcd_versions import needed_to_defragment
 from tests.fakes.control_plane import ETCD, FakeControlPlane
 from tests.fakes.controllers import PowerCutError
+from tests.fakes.etcd import FakeMember
 from tests.messages import naming
 from tests.unit.cli.admission import NOSPACE
 from tests.unit.cli.commands import invoke_cli, opened, run_json
@@ -201,6 +202,26 @@ def test_the_alarm_stays_if_the_data_exceeds_the_quota(build: Build) -> None:
     assert failed["error"]["message"] == naming("2100 MiB", "2048 MiB", "quota-backend-bytes")
     plane.etcd.db_size = 2000 * MIB
     assert naming("m1", "2000 MiB") in defrag()["data"]["warnings"]
+    assert not plane.etcd.alarms
+
+
+def test_advises_to_remove_a_learner_that_keeps_etcd_full(build: Build) -> None:
+    plane = build(full=True)
+    learner = FakeMember(0xABC, "https://10.0.0.9:2380", "m9", learner=True, history=2000 * MIB)
+    plane.etcd.all.append(learner)
+    plane.etcd.stop("10.0.0.1")
+    refused = defrag()
+    assert refused["error"]["message"] == naming("learner", "m9")
+    assert refused["error"]["hint"].splitlines() == [naming("m2"), naming("member remove abc"), naming("scaler defrag")]
+    assert (refused["exit_code"], plane.etcd.defragmented) == (5, [])
+    plane.etcd.remove(learner.listed)
+    assert (defrag()["exit_code"], plane.etcd.alarms) == (0, ())
+
+
+def test_a_learner_below_its_quota_does_not_keep_etcd_full(build: Build) -> None:
+    plane = build(full=True)
+    plane.etcd.all.append(FakeMember(0xABC, "https://10.0.0.9:2380", "m9", learner=True, history=1800 * MIB))
+    assert naming("m9", "learner") in defrag()["data"]["warnings"]
     assert not plane.etcd.alarms
 
 
