@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
+from scaler.facts.running import ETCD
 from scaler.gateways.ssh import host_script
+from scaler.gateways.timeouts import seconds_for
 from scaler.install.installer import node_installer
 from scaler.model.base import Value
 from scaler.model.logs import before_restart, cause
 from scaler.model.run_state import RunState
 from scaler.steps.base import must_run
+from scaler.steps.etcd import start_timeout
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
@@ -69,14 +73,17 @@ def stop(context: StepContext, host: Host, *units: str) -> None:
 
 
 def start(context: StepContext, host: Host, *units: str) -> None:
-    """Enable and start ``units``."""
-    must_run(
-        context,
-        host,
-        ["sh", "-c", START, "start", *units],
-        failed=f"{host.name}: {', '.join(units)} cannot be started again",
-        timeout=SECONDS,
-    )
+    """Enable and start ``units``; etcd gets the time that its database needs."""
+    etcd = f"{ETCD}.service"
+    extension = start_timeout.extended(context.ssh, host, etcd) if etcd in units else nullcontext(0)
+    with extension as size_bytes:
+        must_run(
+            context,
+            host,
+            ["sh", "-c", START, "start", *units],
+            failed=f"{host.name}: {', '.join(units)} cannot be started again",
+            timeout=seconds_for(size_bytes, SECONDS),
+        )
 
 
 class _Restarted(Value):
@@ -86,9 +93,13 @@ class _Restarted(Value):
 def restart(context: StepContext, host: Host, name: str, unit: str) -> str:
     """Restart the ``unit`` of the component called ``name``; return systemctl's error, or nothing."""
     request, failed = {"name": name, "unit": unit}, f"{name} was not restarted"
-    return host_script.read(
-        context.ssh, host, "renewal.restart", request, _Restarted, failed=failed, timeout=RESTART_SECONDS
-    ).error
+    extension = start_timeout.extended(context.ssh, host, unit) if name == ETCD else nullcontext(0)
+    with extension as size_bytes:
+        timeout = seconds_for(size_bytes, RESTART_SECONDS)
+        result = host_script.read(
+            context.ssh, host, "renewal.restart", request, _Restarted, failed=failed, timeout=timeout
+        )
+    return result.error
 
 
 # A unit that runs now counts as failing if systemd has restarted it this often, the last time within these seconds.

@@ -42,6 +42,9 @@ class FakeMachine:
     crashing: dict[str, str] = field(default_factory=dict)
     # Bytes that its etcd has sent to storage.
     stored: int = 0
+    # The size of its etcd's database, and the start timeout that replaces systemd's 90 s.
+    database_bytes: int = 1000
+    extended_start: int = 0
     proxy_mode: str = "iptables"
     proxy_scheduler: str = ""
     restarted: Callable[[], SshResult] = lambda: SshResult(0, "", "")
@@ -141,6 +144,12 @@ class FakeSsh:
                 return SshResult(0, f"{machine.stored}\n", "")
             case ["sh", "-c", script] if "systemctl restart kubelet" in script:
                 return machine.restarted()
+            case [_, "-", "etcd.start.read"]:
+                start = {"seconds": machine.extended_start or 90, "extended": bool(machine.extended_start)}
+                return SshResult(0, json.dumps({"size_bytes": machine.database_bytes, **start}), "")
+            case [_, "-", "etcd.start.set_timeout"]:
+                machine.extended_start = request_of(stdin)["seconds"]
+                return SshResult(0, "{}", "")
             case [_, "-", "running.read"]:
                 return machine.runs()
             case [_, "-", "node.rejoin.read"]:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.facts.running import ETCD
 from scaler.gateways.clock import wait_while
-from scaler.gateways.timeouts import limit_text
+from scaler.gateways.timeouts import limit_text, scaled_int, seconds_for
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
@@ -75,6 +75,7 @@ class _CatchUp:
         self._url = health.peer_url(host)
         self._progress_at = context.clock.monotonic()
         self._written = 0
+        self._loading_seconds = 0
         self._applied = -1
         self._leader_index = -1
         self._term = -1
@@ -82,13 +83,13 @@ class _CatchUp:
 
     def is_behind(self) -> bool:
         """Take a sample, and return whether more are needed; raises StepError if the learner makes no progress."""
-        stall = self._context.cluster.settings.etcd_stall_seconds
         try:
             why = self._sample(self._context.etcd.inspect())
         except StepError:
             raise
         except ScalerError as e:
             self._close_samples, why = 0, e.message
+        stall = self._context.cluster.settings.etcd_stall_seconds + self._loading_seconds
         if self._context.clock.monotonic() - self._progress_at > stall:
             raise StepError(
                 f"{self._host.name}: its learner makes no progress for {stall} s: {why}"
@@ -129,6 +130,8 @@ class _CatchUp:
         # Only a new maximum is progress: an etcd that crashes and starts again and again makes none.
         if self._written < written <= TIMES * size + MORE_BYTES:
             self._written, self._progress_at = written, self._context.clock.monotonic()
+            # etcd writes nothing while it loads the database that it has received.
+            self._loading_seconds = scaled_int(seconds_for(min(written, size), base=0))
             self._context.say(f"{self._host.name}: etcd has stored {written / 1e6:.0f} MB")
         return "the learner does not answer"
 

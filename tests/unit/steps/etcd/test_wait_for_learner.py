@@ -132,6 +132,18 @@ def test_a_learner_that_does_not_answer_is_waited_for_as_long_as_it_stores_more(
     assert "m2: etcd has stored 399 MB" in there.fakes.said
 
 
+def test_a_learner_gets_the_time_to_load_a_large_database(there: FakeControlPlane) -> None:
+    there.etcd.db_size = there.fakes.ssh.machines["m2"].stored = 8 << 30
+    there.etcd.stop(M2.address)
+
+    def load() -> None:
+        if there.fakes.clock.monotonic() > 3 * STALL:
+            there.etcd.start("m2", M2.address)
+
+    there.etcd.looked.append(load)
+    assert STEP.apply(there.context, [M2]) == {}
+
+
 def test_a_learner_that_restarts_again_and_again_makes_no_progress(there: FakeControlPlane) -> None:
     machine = there.fakes.ssh.machines["m2"]
     there.etcd.stop(M2.address)
