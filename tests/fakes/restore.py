@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-import os
 import shutil
 import threading
 import zlib
@@ -17,7 +16,7 @@ from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.facts.scripts.etcd import database as etcd_database
 from scaler.facts.scripts.etcd import log as etcd_log
 from scaler.facts.scripts.etcd import restore
-from scaler.gateways.ssh import SshResult, host_files
+from scaler.gateways.ssh import SshResult, host_files, large_files
 from scaler.model import edited_files
 from tests.fakes import etcd_files
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane, Machine
@@ -251,16 +250,13 @@ class RestorableCluster(FakeControlPlane):
                 if hashlib.sha256(self._texts(name)[path].encode()).hexdigest() != old:
                     return SshResult(1, "somebody else has just changed it", "")
                 self._replace(name, path, base64.b64decode(stdin).decode())
-            case ["sh", "-c", host_files._READ_BLOCK, path, number]:
-                block = Path(path).read_bytes()[int(number) * host_files.BLOCK :][: host_files.BLOCK]
-                return SshResult(0, base64.b64encode(block).decode(), "")
-            case ["sh", "-c", host_files._WRITE_BLOCK, path, number]:
+            case ["cat", path] if path.startswith(str(self.data(name))):
+                return SshResult(0, Path(path).read_bytes().decode("latin-1"), "")
+            case ["sh", "-ec", large_files.RECEIVE, path, sha256]:
                 self._did(f"send {name}")
-                with Path(path).open("ab") as file:
-                    os.truncate(path, int(number) * host_files.BLOCK)
-                    file.write(base64.b64decode(stdin))
-            case ["sha256sum", path] if path.startswith(str(self.data(name))):
-                return SshResult(0, hashlib.sha256(Path(path).read_bytes()).hexdigest(), "")
+                if hashlib.sha256(stdin.encode("latin-1")).hexdigest() != sha256:
+                    return SshResult(large_files._WRONG_DIGEST, "", "")
+                Path(path).write_bytes(stdin.encode("latin-1"))
             case ["sh", "-c", _, "start", first, *others] if others:
                 return [self._answer(host, [*argv[:4], unit], "") for unit in (first, *others)][-1]
             case ["sh", "-c", _, "start" | "stop" as verb, unit] if unit == ETCD:

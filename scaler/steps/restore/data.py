@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import posixpath
-from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from scaler.errors import IntegrityError, StepError
 from scaler.facts import etcd_data
 from scaler.facts.scripts.etcd.restore import PROGRAM_SECONDS, SNAPSHOT, SOURCE, WORK
 from scaler.gateways.local.store import Binary
-from scaler.gateways.ssh import host_files, host_script
+from scaler.gateways.ssh import host_script, large_files
+from scaler.gateways.ssh.large_files import RemoteFile
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary, RestoreRecord
 from scaler.model.run_state import RunState
@@ -104,8 +104,7 @@ def _begin(context: StepContext, host: Host) -> None:
 
 def _send_file(context: StepContext, host: Host, path: Path, target: str, sha256: str) -> None:
     context.say(f"{host.name}: sending {path.name}, {path.stat().st_size >> 20} MiB")
-    with path.open("rb") as file:
-        host_files.write_blocks(context.ssh, host, target, iter(partial(file.read, host_files.BLOCK), b""), sha256)
+    large_files.send(context.ssh, path, RemoteFile(host, target), sha256, context.say)
 
 
 class ProveData(FixedDescription, NoUndo):
@@ -150,8 +149,9 @@ class StageData(FixedDescription, NoUndo):
             if host.name != source.name:
                 _begin(context, host)
                 context.say(f"{host.name}: copying {proof.size_bytes >> 20} MiB from {source.name}")
-                blocks = host_files.read_blocks(context.ssh, source, _copy_path(context, source, SNAPSHOT))
-                host_files.write_blocks(context.ssh, host, _copy_path(context, host, SNAPSHOT), blocks, proof.sha256)
+                origin = RemoteFile(source, _copy_path(context, source, SNAPSHOT))
+                target = RemoteFile(host, _copy_path(context, host, SNAPSHOT))
+                large_files.copy(context.ssh, origin, target, proof.size_bytes, proof.sha256, context.say)
             options = ["--name", host.name, "--initial-advertise-peer-urls", urls[host.name]]
             options += ["--initial-cluster", members, "--initial-cluster-token", f"restore-{context.run}"]
             bumps = etcd_versions.bumps_revision(member_on(context, host).version)
