@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmarks import large, masters, network, report, start, workers
+from benchmarks import database, large, masters, network, report, start, workers
 from benchmarks.bed import Bed
 from benchmarks.program import compile_sources
 from benchmarks.samples import ROOT, WORK, Recorder, Results
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 PAGE = ROOT / "docs" / "benchmarks.md"
-PARTS = ("start", "workers", "large", "masters", "network")
+PARTS = ("start", "workers", "large", "masters", "network", "database")
 _LAB = "bench"
 
 
@@ -36,13 +36,16 @@ def parse(argv: list[str]) -> argparse.Namespace:
     add("--publish", type=Path, nargs="+", metavar="FILE", help=f"measure nothing: publish samples saved in {WORK}")
     add("--workers", type=int, nargs="+", default=[1, 4], metavar="N", help="workers: how many at once (1 4)")
     add("--nodes", type=int, default=5000, help="large: Nodes of the large cluster (5000)")
+    add("--megabytes", type=int, nargs=2, default=[250, 2000], metavar="N", help="database: its two sizes (250 2000)")
     add("--lab", help="workers, large: use this lab, which has one master; its first workers are reinstalled")
-    add("--keep", action="store_true", help=f"leave the labs {_LAB} and {masters.LAB} up")
+    add("--keep", action="store_true", help=f"leave the labs {_LAB}, {masters.LAB} and {database.LAB} up")
     given = options.parse_args(argv)
     if unknown := [part for part in given.parts if part not in PARTS]:
         options.error(f"there is no part {', '.join(unknown)}; the parts: {', '.join(PARTS)}")
     if min(given.rounds, *given.workers) < 1 or given.nodes <= large.FEW:
         options.error(f"--rounds and --workers must be at least 1, --nodes more than {large.FEW}")
+    if not database.MIN_MEGABYTES <= given.megabytes[0] < given.megabytes[1] <= database.MAX_MEGABYTES:
+        options.error(f"--megabytes takes two rising sizes from {database.MIN_MEGABYTES} to {database.MAX_MEGABYTES}")
     given.parts = given.parts or PARTS
     return given
 
@@ -99,6 +102,7 @@ def run_parts(given: argparse.Namespace) -> bool:
             run("large", lambda recorder: large.measure(recorder, rounds, bed, given.nodes, restore=stays))
     run("masters", lambda recorder: masters.measure(recorder, rounds, keep=given.keep))
     run("network", lambda recorder: network.measure(recorder, rounds))
+    run("database", lambda recorder: database.measure(recorder, rounds, given.megabytes, keep=given.keep))
     return all(succeeded)
 
 

@@ -204,13 +204,35 @@ def _steps(results: Results, case: str) -> list[list[str]]:
     return [header, *map(row, slow[0].traffic if slow else ())]
 
 
+def _database(results: Results) -> Report:
+    sizes = _sizes(results)
+    smallest, largest = sizes[0], sizes[-1]
+    small = results.median("snapshot", smallest, "database")
+    large = results.median("snapshot", largest, "database")
+    times = [["", "small", "large", "ratio"], ["database", _megabytes(small), _megabytes(large), _ratio(large, small)]]
+    memory = [["peak memory", "small", "large"]]
+    for command in results.samples:
+        small, large = results.median(command, smallest), results.median(command, largest)
+        times.append([f"`{command}`", _seconds(small), _seconds(large), _ratio(large, small)])
+        peaks = [max(results.values(command, size, "memory"), default=None) for size in (smallest, largest)]
+        memory.append([f"`{command}`", *map(_megabytes, peaks)])
+    return Report(times, more_tables=[memory])
+
+
 def _start(results: Results) -> Report:
     python, scaler = results.median("python", ""), results.median("help", "")
     times = [_MISSING if each is None else f"{each * 1000:.0f} ms" for each in (python, scaler)]
     return Report([["", "`python -c pass`", "`scaler --help`", "ratio"], ["start", *times, _ratio(scaler, python)]])
 
 
-_REPORTS = {"workers": _workers, "large": _large, "masters": _masters, "network": _network, "start": _start}
+_REPORTS = {
+    "workers": _workers,
+    "large": _large,
+    "masters": _masters,
+    "network": _network,
+    "database": _database,
+    "start": _start,
+}
 
 
 def _groups(groups: Iterable[tuple[str, list[tuple[str, float | None, bool]]]]) -> list[Bars]:

@@ -57,6 +57,15 @@ def page(tmp_path: Path) -> Path:
     return copy
 
 
+def test_the_database_has_ratios_of_sizes_and_times_and_the_highest_memory() -> None:
+    small = runs(10, database=250e6, memory=80e6)
+    large_ones = [*runs(40, 50, database=2e9, memory=90e6), *runs(60, database=2e9, memory=400e6)]
+    table = rows(results("database", {"snapshot": {"2000": large_ones, "250": small}}))
+    assert ["database", "250.0 MB", "2000.0 MB", "8.00"] in table
+    assert ["snapshot", "10.0 s", "50.0 s", "5.00"] in table
+    assert ["snapshot", "80.0 MB", "400.0 MB"] in table
+
+
 def test_ratios_are_those_of_medians() -> None:
     assert rows(WORKERS)[0] == ["", "1 worker", "4 workers"]
     assert ["add-node", "20.0 s", "30.0 s"] in rows(WORKERS)
