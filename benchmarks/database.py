@@ -41,7 +41,8 @@ sys.exit(status)
 def measure(recorder: Recorder, rounds: int, sizes: Sequence[int], *, keep: bool) -> None:
     """Measure on a new cluster for each of ``sizes``, which are megabytes."""
     try:
-        for megabytes in recorder.turns(rounds, sizes):
+        # A disk that is too small fails early.
+        for megabytes in recorder.turns(rounds, sorted(sizes, reverse=True)):
             _create_cluster(recorder)
             _measure_commands(recorder, megabytes)
     finally:

@@ -170,6 +170,9 @@ def _transport(raw: socket.socket | paramiko.Channel, **options: Any) -> paramik
         raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     transport = paramiko.Transport(raw, **options)
     transport.banner_timeout = transport.handshake_timeout = transport.clear_to_send_timeout = scaled(BUSY_TIMEOUT)
+    # paramiko offers AES-GCM last, although it copies more than twice the data in the same processor time.
+    offered = transport.get_security_options()
+    offered.ciphers = sorted(offered.ciphers, key=lambda cipher: "-gcm@" not in cipher)
     return transport
 
 

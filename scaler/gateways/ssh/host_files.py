@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import base64
 import hashlib
-import itertools
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import IntegrityError, StepError
+from scaler.errors import StepError
 from scaler.model import setting_lines
 from scaler.model.logs import cause
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Sequence
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
@@ -34,11 +33,6 @@ sync "$new"; ln "$file" "$new.old"; mv "$new" "$file"
 sh -ec "$after" || { mv "$new.old" "$file"; exit 1; }
 [ ! -f "$records" ] || sed -i "s/\"sha256\": \"$old\"/\"sha256\": \"$wanted\"/" "$records"
 """
-
-# Large files are copied in commands of this many bytes, so that a lost connection costs only one of them.
-BLOCK = 2 << 20
-_READ_BLOCK = f'[ -r "$0" ] && dd if="$0" bs={BLOCK} skip="$1" count=1 iflag=fullblock status=none | base64'
-_WRITE_BLOCK = f'umask 077; base64 -d | dd of="$0" bs={BLOCK} seek="$1" iflag=fullblock status=none'
 
 
 class UnitSetting(NamedTuple):
@@ -98,24 +92,3 @@ def write_setting(ssh: Ssh, host: Host, paths: Iterable[str], setting: UnitSetti
     for change in setting_changes(ssh, host, paths, setting):
         if change.new != change.old:
             replace(ssh, host, change, then="systemctl daemon-reload")
-
-
-def read_blocks(ssh: Ssh, host: Host, path: str) -> Iterator[bytes]:
-    """Yield the content of a file."""
-    for number in itertools.count():
-        result = ssh.run(host, ["sh", "-c", _READ_BLOCK, path, str(number)])
-        if result.status != 0:
-            raise StepError(f"{host.name}: {path} cannot be read: {result.err.strip()}")
-        if not result.out:
-            return
-        yield base64.b64decode(result.out)
-
-
-def write_blocks(ssh: Ssh, host: Host, path: str, blocks: Iterable[bytes], sha256: str) -> None:
-    """Write a file for root only, from blocks of BLOCK bytes; raises IntegrityError unless it has ``sha256`` then."""
-    for number, block in enumerate(blocks):
-        result = ssh.run(host, ["sh", "-c", _WRITE_BLOCK, path, str(number)], stdin=base64.b64encode(block).decode())
-        if result.status != 0:
-            raise StepError(f"{host.name}: {path} cannot be written: {result.err.strip()}")
-    if sha256 not in ssh.run(host, ["sha256sum", path], timeout=600).out:
-        raise IntegrityError(f"{host.name}: {path} did not arrive whole")

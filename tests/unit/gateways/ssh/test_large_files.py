@@ -90,6 +90,10 @@ def test_a_copy_between_hosts_is_not_held_in_memory(ssh: ParamikoSsh, host: Host
     assert peak < len(content) / 2
 
 
+def test_the_fastest_cipher_is_used(ssh: ParamikoSsh, host: Host) -> None:
+    assert vars(ssh._client(host).get_transport())["local_cipher"] == "aes128-gcm@openssh.com"
+
+
 def test_a_file_with_another_digest_replaces_nothing(ssh: ParamikoSsh, host: Host, source: Path, target: Path) -> None:
     source.write_bytes(CONTENT[:1000])
     with pytest.raises(IntegrityError, match="w1"):
