@@ -10,16 +10,22 @@ from scaler.facts.components import collect, unit_files
 from scaler.facts.components.read import of_unit
 from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.ssh import host_script
+from scaler.gateways.timeouts import seconds_for
 from scaler.model.base import Value
-from scaler.model.etcd_data import MemberFiles
+from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles
+from scaler.model.inventory import EtcdClient
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from scaler.facts.components.model import Component
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
 
 _SCRIPT = re.compile(r"(?m)^ExecStart=.*?(/\S+\.sh)\b")
+_DEFAULT_QUOTA = 2 << 30
+# A restored cluster writes at once: Leases, Nodes and Events.
+_MAX_FILL = 0.95
 
 
 class InstalledMember(NamedTuple):
@@ -32,6 +38,12 @@ class InstalledMember(NamedTuple):
     wal: str
     peer_urls: str
     forces_new_cluster: bool
+    # In bytes; a negative one is no limit.
+    quota: int
+
+    def has_quota_for(self, size_bytes: int) -> bool:
+        """Return whether the member would take writes with a database of this size."""
+        return self.quota < 0 or size_bytes <= _MAX_FILL * self.quota
 
     @property
     def place(self) -> dict[str, str]:
@@ -45,6 +57,14 @@ class InstalledComponents(NamedTuple):
     member: InstalledMember | None
     files: dict[str, tuple[str, ...]]
     running: frozenset[str]
+    # The API server's --encryption-provider-config; None if its flags are unknown.
+    encryption_config: str | None
+
+
+class _Response(Value):
+    has_leader: bool = False
+    data: DataSummary | None = None
+    log: LogEnd | None = None
 
 
 class _Listeners(Value):
@@ -70,17 +90,34 @@ def read_installed(ssh: Ssh, host: Host) -> InstalledComponents:
         for name, unit in units.items()
     }
     running = frozenset(name for name, unit in units.items() if unit.argv)
-    return InstalledComponents(_member(units[ETCD]) if ETCD in units else None, files, running)
+    member = _member(units[ETCD]) if ETCD in units else None
+    encryption_config = _encryption_config(units[APISERVER]) if APISERVER in units else None
+    return InstalledComponents(member, files, running, encryption_config)
+
+
+def _started_by(unit: collect.Unit) -> tuple[str, Component | None]:
+    """Return program and settings; none if the unit starts a script, and no process shows what that script starts."""
+    program, _ = unit_files.program(unit_files.resolve_command(unit.files, unit.environment).words)
+    files = unit.files
+    if posixpath.basename(program) != unit.component:
+        if not unit.argv:
+            return "", None
+        program, files = unit.argv[0], ()
+    return program, of_unit(unit.component, files, environment=unit.environment, configs=unit.configs, argv=unit.argv)
+
+
+def _encryption_config(unit: collect.Unit) -> str | None:
+    _, server = _started_by(unit)
+    if server is None:
+        return None
+    flag = server.flag("encryption-provider-config") or server.flag("experimental-encryption-provider-config")
+    return flag.value if flag else ""
 
 
 def _member(unit: collect.Unit) -> InstalledMember | None:
-    """Return None if the unit starts a script, and no running process shows what that script starts."""
-    program, _ = unit_files.program(unit_files.resolve_command(unit.files, unit.environment).words)
-    wrapped = posixpath.basename(program) != ETCD
-    if wrapped and not unit.argv:
+    program, etcd = _started_by(unit)
+    if etcd is None:
         return None
-    files = () if wrapped else unit.files
-    etcd = of_unit(ETCD, files, environment=unit.environment, configs=unit.configs, argv=unit.argv)
 
     def of_service(name: str, default: str) -> str:
         found = re.findall(rf"(?m)^\s*{name}\s*=\s*-?(\S*)", "\n".join(file.text for file in unit.files))
@@ -96,20 +133,52 @@ def _member(unit: collect.Unit) -> InstalledMember | None:
     data, wal = directory(setting("data-dir") or f"{setting('name') or 'default'}.etcd"), directory(setting("wal-dir"))
     force = etcd.etcd_setting("force-new-cluster")
     return InstalledMember(
-        etcd=unit.argv[0] if wrapped else program,
+        etcd=program,
         version=unit.version,
         user=of_service("User", "root"),
         data=data,
         wal="" if wal == f"{data}/member/wal" else wal,
         peer_urls=setting("initial-advertise-peer-urls"),
         forces_new_cluster=force is not None and force.value.lower() in {"", "true"},
+        quota=_quota(setting("quota-backend-bytes")),
     )
 
 
-def read_files(ssh: Ssh, host: Host, member: InstalledMember) -> MemberFiles:
-    """Return what the files of the member on ``host`` contain."""
-    request, failed = {"place": member.place}, "etcd's data could not be read"
-    return host_script.read(ssh, host, "etcd.restore.read", request, MemberFiles, failed=failed, timeout=300)
+def _quota(setting: str) -> int:
+    try:
+        return int(setting, 0) or _DEFAULT_QUOTA
+    except ValueError:
+        return _DEFAULT_QUOTA
+
+
+def read_member(ssh: Ssh, host: Host, installed: InstalledComponents, settings: Settings) -> MemberFiles | None:
+    """Return the data of the member on ``host``, if any: through its API if it has a leader, else from files."""
+    member = installed.member
+    if member is None:
+        return None
+    runs = ETCD in installed.running
+    response = _query(ssh, host, settings) if runs else _Response()
+    request = {"place": member.place, "content": response.data is None}
+    failed = "etcd's data could not be read"
+    # The size is not known yet, but the quota limits it.
+    timeout = seconds_for(max(member.quota, _DEFAULT_QUOTA), 300)
+    files = host_script.read(ssh, host, "etcd.restore.read", request, MemberFiles, failed=failed, timeout=timeout)
+    if response.data:
+        files = files.model_copy(update={"data": response.data, "log": response.log})
+    return files.model_copy(update={"runs": runs, "has_leader": response.has_leader})
+
+
+def _query(ssh: Ssh, host: Host, settings: Settings) -> _Response:
+    client = settings.etcd_client or EtcdClient()
+    etcdctl = [
+        f"{client.bin_dir or settings.bin_dir}/etcdctl",
+        f"--endpoints={client.url(host)}",
+        f"--cacert={client.ca}",
+        f"--cert={client.certificate}",
+        f"--key={client.key}",
+    ]
+    failed = "etcd could not be queried"
+    return host_script.read(ssh, host, "etcd.live.read", {"etcdctl": etcdctl}, _Response, failed=failed, timeout=300)
 
 
 def running_at(ssh: Ssh, host: Host, addresses: Iterable[str]) -> dict[str, tuple[str, ...]]:

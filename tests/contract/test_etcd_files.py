@@ -114,9 +114,8 @@ def test_a_full_member_with_its_own_log_directory_is_restored(programs: Path, tm
         old = etcdctl("get", "kept")["header"]["cluster_id"]
     place = {"etcd": str(programs / "etcd"), "user": "root", "data": str(data), "wal": str(wal)}
     restore.begin(place)
-    proof = restore.prove(place, from_file=False)
-    bump = 10**14 - proof["data"]["revision"] if bumps else None
-    restore.stage(place, ["--initial-cluster-token=new"], 10**14, bump, {})
+    restore.prove(place, from_file=False)
+    restore.stage(place, ["--initial-cluster-token=new"], 10**14, {}, bumps=bumps)
     restore.swap(place, suffix)
     assert restore.finish(place, suffix) == {"paths": [f"{data}/member{suffix}", f"{wal}{suffix}"]}
     with running(programs, data, f"--wal-dir={wal}") as etcdctl:

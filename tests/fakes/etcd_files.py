@@ -62,8 +62,13 @@ def _meta(number: int, root: int, pages: int) -> bytes:
     return struct.pack("<QHHI", number, 4, 0, 0) + meta + struct.pack("<Q", checksum)
 
 
-def database(writes: Writes, revision: int, members: Mapping[int, tuple[str, str]] | None = None) -> bytes:
-    """Return a database that is compacted up to its first write; ``members`` are name and peer URL by ID."""
+def database(
+    writes: Writes, revision: int, members: Mapping[int, tuple[str, str]] | None = None, corrupt: Iterable[int] = ()
+) -> bytes:
+    """Return a database that is compacted up to its first write; ``members`` are name and peer URL by ID.
+
+    The members with the IDs ``corrupt`` have that alarm.
+    """
     first = revision - len(writes) + 1
     keys = [
         (struct.pack(">qcq", n, b"_", 0) + b"t" * (value is None), message(key.encode(), n, n, 1, value))
@@ -74,8 +79,9 @@ def database(writes: Writes, revision: int, members: Mapping[int, tuple[str, str
         for number, (name, url) in (members or {}).items()
     )
     small = {b"members": listed, b"meta": [(b"finishedCompactRev", struct.pack(">qcq", first - 1, b"_", 0))]}
+    small[b"alarm"] = [(message(member_id, 2), b"") for member_id in sorted(corrupt)]
     buckets = [(b"key", struct.pack("<QQ", 3, 0)), *((name, bytes(16) + _leaf(0, x)) for name, x in small.items())]
-    pages = [_leaf(2, buckets, flags=1), _leaf(3, keys)]
+    pages = [_leaf(2, sorted(buckets), flags=1), _leaf(3, keys)]
     count = 3 + -(-len(pages[1]) // PAGE)
     return b"".join(page + bytes(-len(page) % PAGE) for page in (_meta(0, 2, count), _meta(1, 2, count), *pages))
 

@@ -19,7 +19,7 @@ from scaler.facts.scripts.etcd import restore
 from scaler.gateways.ssh import SshResult, host_files, large_files
 from scaler.model import edited_files
 from tests.fakes import etcd_files
-from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane, Machine
+from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, KEEPALIVED, FakeControlPlane, Machine
 from tests.fakes.etcd import FakeEtcd, FakeMember, FakeMemberDoor
 from tests.fakes.ssh import request_of
 
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from tests.fakes.session import FakeSession
 
 ETCD_CONF, API_ENV = "/etc/etcd/etcd.conf", "/etc/kubernetes/kube-apiserver.env"
+ENCRYPTION = "/etc/kubernetes/encryption.yaml"
 FIRST_CLUSTER = 0xC1
 _OBJECTS = "/fake/objects"
 _ISSUED: dict[object, dict[str, bytes]] = {}
@@ -50,6 +51,9 @@ class RestorableCluster(FakeControlPlane):
         self.fences: dict[str, list[str]] = {}
         self.apart: dict[str, FakeEtcd] = {}
         self.fails: dict[str, str] = {}
+        # Further keys in the databases, and the text of each API server's EncryptionConfiguration.
+        self.other_keys: etcd_files.Writes = []
+        self.encryption: dict[str, str] = {}
         self.programs = {"etcdctl", "etcdutl"}
         self.etcd_conf = {host.name: "ETCD_INITIAL_CLUSTER_STATE=new\n" for host in self.context.cluster.etcd}
         self._stored, self._files = "", threading.RLock()
@@ -66,6 +70,9 @@ class RestorableCluster(FakeControlPlane):
 
     def data(self, name: str) -> Path:
         return self.directory / "hosts" / name / "etcd"
+
+    def wal(self, name: str) -> Path:
+        return self.data(name) / "member/wal"
 
     def old_data(self, name: str) -> list[int]:
         """Return the cluster ID of each directory that was moved aside."""
@@ -105,6 +112,12 @@ class RestorableCluster(FakeControlPlane):
     def stop(self, *names: str, unit: str = ETCD) -> None:
         for name in names:
             self._stop(self.machines[name], unit)
+
+    def start(self, *names: str) -> None:
+        """Start the control plane of these masters by hand."""
+        for unit in (ETCD, APISERVER, *CONTROLLERS):
+            for name in names:
+                self._start(self.machines[name], unit, changed=False)
 
     def power_off(self, *names: str) -> None:
         for name in names:
@@ -152,7 +165,9 @@ class RestorableCluster(FakeControlPlane):
         nodes = {name: node["metadata"]["uid"] for name, node in kube.of("Node").items()}
         writes = etcd_files.cluster_keys(uid, ca, kube.of("Namespace"), nodes)
         members = {each.id: (each.name, each.url) for each in self.etcd.all}
-        return etcd_files.database([*writes, (_OBJECTS, self._stored.encode())], self.etcd.revision, members)
+        writes += [(_OBJECTS, self._stored.encode()), *self.other_keys]
+        corrupt = [alarm.member for alarm in self.etcd.alarms if alarm.called == "CORRUPT"]
+        return etcd_files.database(writes, self.etcd.revision, members, corrupt)
 
     # Units.
 
@@ -189,12 +204,13 @@ class RestorableCluster(FakeControlPlane):
         if not self._has_data(name):
             self.harm += [f"{name} started without data"] if machine.member else []
             return super()._member_starts(machine)
-        log, path = etcd_log.read_log(str(self.data(name) / "member/wal")), self.data(name) / "member/snap/db"
+        log, path = etcd_log.read_log(str(self.wal(name))), self.data(name) / "member/snap/db"
         if log.cluster_id != self.cluster_id:
             self.harm += [f"{name} started beside {m.name} of another cluster" for m in self.etcd.all if m.runs]
             found, self._stored = etcd_database.summarize(str(path)), (dict(_writes(path))[_OBJECTS] or b"").decode()
             self.etcd.all = [FakeMember(m["ID"], m["peerURLs"][0], m["name"], runs=False) for m in found["members"]]
             self.cluster_id, self.etcd.revision = log.cluster_id, found["revision"]
+            self.etcd.alarms = ()
             self.kube.objects = {tuple(key): item for key, item in json.loads(self._stored)}
         machine.member = log.member_id
         self.etcd.start(name, address)
@@ -202,7 +218,7 @@ class RestorableCluster(FakeControlPlane):
 
     # The programs that the script starts.
 
-    def _program(self, name: str, *words: str) -> str:
+    def _program(self, name: str, *words: str, **_: object) -> str:
         if name in self.fails:
             raise SystemExit(f"{name}: {self.fails[name]}")
         if name != "chown":
@@ -234,7 +250,9 @@ class RestorableCluster(FakeControlPlane):
     def _run(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:  # noqa: C901, PLR0911, PLR0912 - one case a command
         name = host.name
         match argv:
-            case [_, "-", function] if function.startswith(("etcd.restore.", "etcd.fence.", "components.")):
+            case [_, "-", function] if function.startswith(
+                ("etcd.restore.", "etcd.fence.", "etcd.live.", "components.")
+            ):
                 try:
                     with self._files:
                         return SshResult(0, json.dumps(self._script(name, function, request_of(stdin))), "")
@@ -269,6 +287,8 @@ class RestorableCluster(FakeControlPlane):
     def _script(self, name: str, function: str, request: dict[str, Any]) -> object:
         if function == "components.read":
             return {"units": self._units(name), "machine": {}}
+        if function == "etcd.live.read":
+            return self._query(name)
         if function == "etcd.fence.read":
             machines = filter(None, map(self._at, request["addresses"]))
             found = {
@@ -285,6 +305,16 @@ class RestorableCluster(FakeControlPlane):
             self.harm += [f"the data of {name} was swapped while {each.host.name} ran" for each in running]
         return getattr(restore, function.rpartition(".")[2])(**request)
 
+    def _query(self, name: str) -> dict[str, Any]:
+        """Answer as a member's API does; a contract test shows that this is what its files have."""
+        etcd = self.apart.get(name, self.etcd)
+        member = etcd.at(f"https://{self.host(name).address}:2380")
+        if not (member and member.runs and etcd.own_status(member).leader):
+            return {"has_leader": False}
+        self.replicate()
+        files = restore.read({"data": str(self.data(name)), "wal": str(self.wal(name)), "etcd": ""})
+        return {"has_leader": True, "data": files.get("data"), "log": files.get("log")}
+
     def _texts(self, name: str) -> dict[str, str]:
         """Return the files with settings by path."""
         texts = {KEEPALIVED_CONFIGURATION: self.lb_hosts.vrrp[name].text()} if name in self.lb_hosts.vrrp else {}
@@ -293,7 +323,11 @@ class RestorableCluster(FakeControlPlane):
             texts[f"/etc/systemd/system/{ETCD}"] = _unit(ETCD_CONF, f"etcd --data-dir={self.data(name)}")
         if servers := self.machines[name].files.get(API_ENV):
             texts[API_ENV] = f"ETCD_SERVERS={servers}\n"
-            texts[f"/etc/systemd/system/{APISERVER}"] = _unit(API_ENV, "kube-apiserver --etcd-servers=${ETCD_SERVERS}")
+            command = "kube-apiserver --etcd-servers=${ETCD_SERVERS}"
+            if name in self.encryption:
+                texts[ENCRYPTION] = self.encryption[name]
+                command += f" --encryption-provider-config={ENCRYPTION}"
+            texts[f"/etc/systemd/system/{APISERVER}"] = _unit(API_ENV, command)
         return texts
 
     def _replace(self, name: str, path: str, text: str) -> None:
@@ -327,5 +361,5 @@ def _unit(environment: str, command: str) -> str:
 
 def _writes(path: Path) -> etcd_files.Writes:
     with etcd_database._opened(str(path)) as database:
-        values = [etcd_log.fields(database.content[at : at + size]) for _, at, size in database.items(b"key")]
-    return [(each[1].decode(), each.get(5)) for each in values]
+        values = [etcd_log.fields(database.read(at, size)) for _, at, size in database.items(b"key")]
+    return [(each[1].decode(), each.get(5)) for each in values if each]

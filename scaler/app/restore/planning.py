@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks
 from scaler.app.control_plane import endpoint
-from scaler.app.restore import earlier, nodes, source, standby, survey
+from scaler.app.restore import checks, earlier, encryption, nodes, source, standby, survey
 from scaler.app.restore.survey import UNCHANGED
 from scaler.drivers import cni, lb
+from scaler.engine import history
 from scaler.engine.lease import UNLOCK
 from scaler.engine.shared.download import SharedJournals
 from scaler.errors import GuardError, LockedError, PreflightError, ScalerError
@@ -21,13 +22,16 @@ from scaler.gateways.ssh import host_files
 from scaler.model import versions
 from scaler.model.etcd_data import Restore
 from scaler.model.summaries import host_list
+from scaler.plan import restore_data
+from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.endpoint import find_owner
 from scaler.plan.plan import Plan
-from scaler.plan.quorum import tolerance
+from scaler.plan.quorum import quorum, tolerance
 from scaler.plan.recipes import member_lists
 from scaler.plan.recipes import restore as recipe
 from scaler.steps.restore.data import etcdutl_for
 from scaler.steps.restore.fence import ETCD_SERVERS, leave_out_stopped_balancers
+from scaler.steps.restore.guard import must_be_replaceable
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -37,18 +41,17 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.facts.snapshots import Snapshot
     from scaler.install.masters import Group
-    from scaler.model.inventory import Host
-
-# A host holds the data as sent, as proven and as restored; a new log takes two files of 64 MB.
-_COPIES, _LOG_BYTES = 3, 128 << 20
+    from scaler.model.etcd_data import DataSummary
+    from scaler.model.inventory import Cluster, Host
 
 
 class RestoreRequest(NamedTuple):
-    """The options of the command."""
+    """The options of the command; those of a run that is resumed are ``from_journal``."""
 
     snapshot: Path | None = None
     dead: Sequence[str] = ()
     standby: Sequence[str] = ()
+    from_journal: bool = False
 
 
 def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[str], None]) -> Plan:
@@ -66,47 +69,88 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         )
     progress("reading the masters and the data of etcd's members")
     found = survey.take(session, request.dead)
-    masters, members, rebuilt, warnings = standby.assign_roles(session, found, request.standby, progress)
+    roles = standby.assign_roles(session, found, request.standby, progress)
     begun = earlier.find(cluster, found)
-    restore, done = begun.to_continue(found, snapshot, masters, members)
+    restore, done = begun.to_continue(cluster, found, snapshot, roles)
+    warnings = list(roles.warnings)
     if restore is None:
-        chosen = source.choose(cluster, found, snapshot, may_start=not begun.is_half_done(cluster, found))
-        if chosen.way == "start" and found.has_quorum and not (rebuilt or begun.unfinished):
-            raise _has_quorum(session, found)
-        unfinished = [name for each in begun.unfinished for name in each.rebuilt if name in found.states]
-        new = [host.name for host in rebuilt] or unfinished
-        restore = _restore(session, found, chosen, snapshot, masters, members).model_copy(
-            update={"rebuilt": tuple(dict.fromkeys(new))}
-        )
+        try:
+            chosen = _choose_data(cluster, found, snapshot, roles, begun)
+            restore = _restore(session, found, chosen, snapshot, roles, begun)
+            if restore.way != "start":
+                names_file = snapshot is not None and not request.from_journal
+                must_be_replaceable(cluster, restore, found.members, names_file=names_file)
+        except GuardError as e:
+            for run in begun.unfinished[-1:]:
+                e.hint += f"; {history.abandon_hint(run.name)}"
+            raise
         warnings += chosen.warnings
-        if restore.way != "start":
-            _must_have_room(found, restore, snapshot)
+        if chosen.data:
+            warnings += _check_hosts(session, found, restore, chosen.data)
     else:
-        warnings.append(f"this continues the restore that began on {restore.began:%Y-%m-%d %H:%M:%S} UTC")
+        began = f"{restore.began:%Y-%m-%d %H:%M:%S} UTC"
+        warnings.append(f"this continues the restore that began on {began}; no member's data is replaced twice")
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
         session.shared = SharedJournals()
-    plan = nodes.with_nodes(session, _plan(session, found, restore, done, warnings))
+    plan = _plan(session, found, restore, done, warnings)
+    plan = nodes.with_nodes(session, plan, _restored_nodes(found, snapshot))
     return _with_balancers(session, plan) if plan.batches("fences-lost-hosts") else plan
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Plan the rest of an earlier run's ``plan``; a journal from the cluster names no snapshot."""
     restore = plan.restore
-    request = (
-        RestoreRequest(restore.snapshot, plan.dead, restore.rebuilt) if restore else RestoreRequest(dead=plan.dead)
-    )
+    request = RestoreRequest(dead=plan.dead, from_journal=True)
+    if restore:
+        request = request._replace(snapshot=restore.snapshot, standby=restore.rebuilt)
     return prepare(session, request, progress=progress)
 
 
-def _has_quorum(session: Session, found: HostSurvey) -> GuardError:
-    cluster = session.cluster
-    hints = ["to go back to a snapshot, add --snapshot FILE", "for other faults: scaler status"]
+def _restored_nodes(found: HostSurvey, snapshot: Snapshot | None) -> list[str]:
+    """Return the Nodes that the restored data may have; during a swap, the members differ."""
+    if snapshot:
+        return list(snapshot.data.nodes)
+    names = set[str]()
+    for member in (*found.survivors, *found.outsiders):
+        names.update(member.data.nodes)
+    return sorted(names)
+
+
+def _choose_data(
+    cluster: Cluster, found: HostSurvey, snapshot: Snapshot | None, roles: standby.Roles, begun: earlier.EarlierRestores
+) -> source.DataSource:
+    """Return the source of a new restore; raises GuardError if etcd has quorum, and nothing is left to start."""
+    serving = [member for member in found.survivors if found.states[member.name].has_leader]
+    may_start = len(serving) >= quorum(len(cluster.etcd)) or not begun.is_half_done(cluster, found)
+    chosen = source.choose(cluster, found, snapshot, may_start=may_start)
+    if chosen.way != "start" or not found.has_quorum or roles.rebuilt:
+        return chosen
+    # Without the API, the journal of another machine's restore cannot be read, and no run can be given up.
+    has_api = any(APISERVER in state.installed.running for state in found.states.values())
+    was_halted = not has_api and any(record.phase != "finished" for record in found.records)
+    if was_halted or (begun.unfinished and not found.outsiders):
+        warning = "this ends the unfinished restore, and keeps the present data; to replace it, add --snapshot FILE"
+        return chosen._replace(warnings=(warning,))
+    raise _has_quorum(cluster, found)
+
+
+def _has_quorum(cluster: Cluster, found: HostSurvey) -> GuardError:
+    message, hints = "etcd has quorum: there is nothing to restore", []
     for command, group in (("remove-master", cluster.masters), ("remove-etcd", cluster.etcd)):
         if lost := [host.name for host in found.lost if host in group]:
             even = "" if (len(group) - len(lost)) % 2 else " --allow-even"
-            hints.insert(0, f"to remove the lost hosts: scaler {command} {' '.join(lost)} --dead{even}")
+            hints.append(f"to remove the lost hosts: scaler {command} {' '.join(lost)} --dead{even}")
             break
-    return GuardError("etcd has quorum: there is nothing to restore", hint="; ".join(hints))
+    if others := [member.name for member in found.outsiders]:
+        role, names = "masters" if cluster.own_etcd else "etcd", " ".join(others)
+        message += f"\nthe data on {host_list(others)} is that of another etcd cluster"
+        hints += [
+            f"to replace it with the data that is served: scaler {REMOVE_COMMANDS[role]} {names} --allow-even",
+            f"then: scaler {ADD_COMMANDS[role]} {names}",
+            "to use that data instead, copy its member/snap/db to this machine as a snapshot",
+        ]
+    hints += ["to go back to a snapshot, add --snapshot FILE", "for other faults: scaler status"]
+    return GuardError(message, hint="; ".join(hints))
 
 
 def _restore(
@@ -114,9 +158,11 @@ def _restore(
     found: HostSurvey,
     chosen: source.DataSource,
     snapshot: Snapshot | None,
-    masters: Sequence[Host],
-    members: Sequence[Host],
+    roles: standby.Roles,
+    begun: earlier.EarlierRestores,
 ) -> Restore:
+    masters, members = roles.masters, roles.members
+    rebuilt = [host.name for host in roles.rebuilt] or [name for name in begun.rebuilt if name in found.states]
     names = [host.name for host in members]
     lost, needs_tool = list(found.lost), list[str]()
     if chosen.way == "start":
@@ -131,13 +177,14 @@ def _restore(
     return Restore(
         way=chosen.way,
         began=session.clock.now().astimezone(UTC).replace(microsecond=0),
-        source=chosen.member or names[0],
+        source=chosen.member or restore_data.trial_host(_versions(session.cluster, found, names), names[0]),
         snapshot=snapshot.path if snapshot else None,
         sha256=snapshot.sha256 if snapshot else "",
         revision=chosen.data.revision if chosen.data else 0,
         written=written or taken,
         members=tuple(names),
         masters=tuple(host.name for host in masters),
+        rebuilt=tuple(dict.fromkeys(rebuilt)),
         fenced={host.address: host.name for host in lost},
         needs_tool=tuple(needs_tool),
     )
@@ -165,15 +212,23 @@ def _needs_tool(session: Session, state: survey.HostState) -> bool:
     return True
 
 
-def _must_have_room(found: HostSurvey, restore: Restore, snapshot: Snapshot | None) -> None:
-    files = {name: each for name in restore.members if (each := found.states[name].files)}
-    size = snapshot.path.stat().st_size if snapshot else files[restore.source].size_bytes
-    for name, each in files.items():
-        if each.free_bytes < (needed := _COPIES * size + _LOG_BYTES):
-            raise PreflightError(
-                f"{name}: {each.free_bytes >> 20} MiB are free beside etcd's data; its copies need {needed >> 20} MiB",
-                hint=f"free space there, but keep etcd's data; {UNCHANGED}",
-            )
+def _versions(cluster: Cluster, found: HostSurvey, names: Sequence[str]) -> dict[str, str]:
+    """Return the version of etcd that each member starts with; a host that is rebuilt gets the inventory's."""
+    installed = {name: found.states[name].installed.member for name in names}
+    return {name: member.version if member else cluster.settings.etcd_version for name, member in installed.items()}
+
+
+def _check_hosts(session: Session, found: HostSurvey, restore: Restore, data: DataSummary) -> list[str]:
+    """Raise PreflightError if a host cannot serve ``data``; return the warnings."""
+    warnings = encryption.check_keys(session, found, restore, data)
+    if restore.way == "start":
+        return warnings
+    checks.must_read_the_data(_versions(session.cluster, found, restore.members), data)
+    size = restore.snapshot.stat().st_size if restore.snapshot else found.members[restore.source].size_bytes
+    for name, files in found.members.items():
+        checks.must_have_room(name, files, size)
+    installed = {name: member for name in restore.members if (member := found.states[name].installed.member)}
+    return [*warnings, *checks.quota_warnings(installed, data)]
 
 
 def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warnings: Sequence[str]) -> Plan:

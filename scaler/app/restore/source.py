@@ -14,13 +14,14 @@ from scaler.gateways.kube import kubeconfig
 from scaler.model import versions
 from scaler.model.summaries import host_list
 from scaler.pki import bundles
+from scaler.plan import restore_data
 from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.app.restore.survey import HostSurvey, Survivor
+    from scaler.app.restore.survey import HostSurvey
     from scaler.facts.snapshots import Snapshot
     from scaler.model.etcd_data import DataSummary
     from scaler.model.inventory import Cluster
@@ -57,7 +58,7 @@ def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, m
     """Return the source; raises PreflightError if no member has data and no snapshot is named."""
     if snapshot:
         return DataSource("snapshot", "", snapshot.data, tuple(_snapshot_warnings(cluster, survey, snapshot)))
-    voting = [each for each in survey.survivors if _is_listed(each)]
+    voting = [each for each in survey.survivors if each.is_listed]
     warnings = tuple(_member_warnings(survey))
     if may_start and survey.has_quorum:
         return DataSource("start")
@@ -66,6 +67,15 @@ def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, m
             "\n".join(["no member of etcd that answers has the cluster's data", *warnings]),
             hint=_snapshot_hint(cluster),
         )
+    sound = restore_data.sound(voting)
+    if corrupt := host_list(member.name for member in voting if member not in sound):
+        alarm = f"etcd has raised the alarm CORRUPT for {corrupt}"
+        if not sound:
+            raise PreflightError(
+                f"{alarm}, and no other member has the cluster's data",
+                hint=f"{_snapshot_hint(cluster)}; as a last resort, that file can be a copy of its member/snap/db",
+            )
+        return DataSource("survivor", sound[0].name, sound[0].data, (*warnings, f"{alarm}; that data is not used"))
     if may_start and len(voting) >= quorum(survey.voters) and not survey.outsiders:
         if all(ETCD in survey.states[each.name].installed.running for each in voting):
             raise GuardError(
@@ -78,11 +88,6 @@ def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, m
     return DataSource("survivor", voting[0].name, voting[0].data, warnings)
 
 
-def _is_listed(survivor: Survivor) -> bool:
-    """Return whether a member is in its own member list; etcd cannot continue from one that was removed."""
-    return any(member.id == survivor.log.member_id for member in survivor.data.members)
-
-
 def _member_warnings(survey: HostSurvey) -> Iterator[str]:
     for name, state in survey.states.items():
         if state.files and not (state.files.data and state.files.log):
@@ -92,7 +97,9 @@ def _member_warnings(survey: HostSurvey) -> Iterator[str]:
                 else f"{name} has no data"
             )
     for each in survey.outsiders:
-        yield f"{each.name} has the data of another etcd cluster, at revision {each.data.revision}; it is not used"
+        written = f", last written on {each.data.written:%Y-%m-%d %H:%M:%S} UTC" if each.data.written else ""
+        state = f"at revision {each.data.revision}{written}"
+        yield f"{each.name} has the data of another etcd cluster, {state}; it is not used"
 
 
 def _snapshot_hint(cluster: Cluster) -> str:
@@ -117,20 +124,27 @@ def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot)
         yield f"the snapshot is of etcd {record.etcd_version}, which is newer than {cluster.settings.etcd_version}"
     if not snapshot.has_digest:
         yield f"{snapshot.path} has no digest, so damage inside its values would not be noticed"
+    if any(alarm.called == "CORRUPT" for alarm in data.alarms):
+        yield "the snapshot was taken during the alarm CORRUPT, and may have wrong data; the restore clears the alarm"
     if newest is None:
+        yield "no member's data can be read, so the namespaces and Nodes that are lost cannot be listed"
         return
     if not same_data:
         yield f"{newest.name} has another kube-system than the snapshot: etcd was emptied, or these are two clusters"
     elif not survey.has_quorum and newest.data.revision > data.revision:
         yield f"{newest.name} has newer data than the snapshot; without --snapshot, that data is restored"
+    yield from _differences(newest.data, data)
+
+
+def _differences(current: DataSummary, restored: DataSummary) -> Iterator[str]:
     for kind, now, then in (
-        ("namespaces", newest.data.namespaces, data.namespaces),
-        ("Nodes", newest.data.nodes, data.nodes),
+        ("namespaces", current.namespaces, restored.namespaces),
+        ("Nodes", current.nodes, restored.nodes),
     ):
         if lost := sorted(set(now) - set(then)):
             yield f"these {kind} are not in the snapshot, and are lost: {host_list(lost)}"
         if returning := sorted(set(then) - set(now)):
             yield f"these deleted {kind} return: {host_list(returning)}"
-    recreated = [name for name, uid in data.node_uids.items() if newest.data.node_uids.get(name, uid) != uid]
+    recreated = [name for name, uid in restored.node_uids.items() if current.node_uids.get(name, uid) != uid]
     if recreated:
         yield f"these Nodes were created again since the snapshot: {host_list(sorted(recreated))}"

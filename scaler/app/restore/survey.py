@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
@@ -11,11 +10,10 @@ from scaler.app.leaving_hosts import is_silent
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.facts import etcd_data
 from scaler.facts.running import APISERVER, ETCD
-from scaler.gateways.etcd import LOCAL
 from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import on_each
-from scaler.model.etcd import Member
 from scaler.model.names import canonical, is_address
+from scaler.plan import restore_data
 from scaler.steps.restore.fence import must_be_silent
 
 if TYPE_CHECKING:
@@ -23,8 +21,10 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.facts.etcd_data import InstalledComponents
-    from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles
+    from scaler.model.etcd import Member
+    from scaler.model.etcd_data import MemberFiles, RestoreRecord
     from scaler.model.inventory import Cluster, Host
+    from scaler.plan.restore_data import Survivor
 
 UNCHANGED = "nothing was changed"
 
@@ -35,7 +35,11 @@ class HostState(NamedTuple):
     host: Host
     installed: InstalledComponents
     files: MemberFiles | None
-    has_leader: bool
+
+    @property
+    def has_leader(self) -> bool:
+        """Whether its member reports a leader."""
+        return self.files is not None and self.files.has_leader
 
     @property
     def is_blank(self) -> bool:
@@ -43,20 +47,12 @@ class HostState(NamedTuple):
         return not self.installed.files
 
 
-class Survivor(NamedTuple):
-    """A member whose data can be read."""
-
-    name: str
-    data: DataSummary
-    log: LogEnd
-
-
 @dataclass(frozen=True)
 class HostSurvey:
     """The hosts that answer, by name, and those that are permanently ``lost``.
 
-    ``survivors`` are the members of the etcd cluster with the highest revision, the newest log first. ``outsiders``
-    have the data of another one, like a member that was emptied. ``voters`` is the size of the survivors' cluster.
+    ``survivors`` are the members with the cluster's data, the newest log first. ``outsiders`` have the data of
+    another etcd cluster, like a member that was emptied. ``voters`` is the size of the survivors' cluster.
     """
 
     states: dict[str, HostState]
@@ -64,6 +60,16 @@ class HostSurvey:
     survivors: tuple[Survivor, ...]
     outsiders: tuple[Survivor, ...]
     voters: int
+
+    @property
+    def members(self) -> dict[str, MemberFiles]:
+        """The members that answer, by name."""
+        return {name: state.files for name, state in self.states.items() if state.files}
+
+    @property
+    def records(self) -> list[RestoreRecord]:
+        """The members' records of their last restore."""
+        return [files.record for files in self.members.values() if files.record]
 
     @property
     def has_quorum(self) -> bool:
@@ -75,15 +81,8 @@ class HostSurvey:
 def read_host(session: Session, host: Host, *, member: bool) -> HostState:
     """Read the components of ``host``, and if it is a ``member`` also its data."""
     installed = etcd_data.read_installed(session.ssh, host)
-    if not member or installed.member is None:
-        return HostState(host, installed, None, has_leader=False)
-    has_leader = False
-    if ETCD in installed.running:
-        # A member that was restarted without quorum does not answer.
-        with suppress(ScalerError):
-            status = session.etcd_on(host).status([Member(id=0, client_urls=(LOCAL,))])
-            has_leader = any(each.leader for each in status.values())
-    return HostState(host, installed, etcd_data.read_files(session.ssh, host, installed.member), has_leader)
+    files = etcd_data.read_member(session.ssh, host, installed, session.cluster.settings) if member else None
+    return HostState(host, installed, files)
 
 
 def take(session: Session, dead: Sequence[str]) -> HostSurvey:
@@ -93,13 +92,14 @@ def take(session: Session, dead: Sequence[str]) -> HostSurvey:
     named = list(dict.fromkeys(host.name if (host := cluster.host_named(name)) else canonical(name) for name in dead))
     results = on_each(hosts.values(), lambda host: read_host(session, host, member=host.name in members))
     states = {name: each for name, each in results.items() if isinstance(each, HostState) and name not in named}
-    survivors, outsiders = _by_cluster(states)
+    earlier = {name: fenced.host_at(name, address) for address, name in fenced.read(cluster).items()}
+    files = {name: state.files for name, state in states.items() if state.files}
+    survivors, outsiders = restore_data.split(files, len(members), earlier)
     addresses = {host.address for host in cluster.etcd}
     # etcd 3.5.1 to 3.5.19 keep a promoted member as a learner in the database; the inventory has only voting members.
     listed = survivors[0].data.members if survivors else ()
     voters = {_address(each): each for each in listed if not each.learner or _address(each) in addresses}
     unlisted = _unlisted_members(cluster, voters)
-    earlier = {name: fenced.host_at(name, address) for address, name in fenced.read(cluster).items()}
     known = earlier | unlisted | hosts
     if unknown := [name for name in named if name not in known]:
         raise InputError(
@@ -109,6 +109,7 @@ def take(session: Session, dead: Sequence[str]) -> HostSurvey:
         )
     for name, result in results.items():
         _must_be_as_named(cluster, hosts[name], result, dead=name in named)
+    unlisted = _without_other_roles(session, unlisted, named)
     if missing := [name for name in (*hosts, *unlisted) if name not in states and name not in named]:
         causes = {name: e.message for name, e in results.items() if isinstance(e, ScalerError)}
         lines = (causes.get(name, f"{name}: it is a member of etcd, but not in the inventory") for name in missing)
@@ -119,7 +120,7 @@ def take(session: Session, dead: Sequence[str]) -> HostSurvey:
         )
     lost = tuple(known[name] for name in named)
     must_be_silent(session.ssh, [each.host for each in states.values()], {host.address: host.name for host in lost})
-    return HostSurvey(states, lost, survivors, outsiders, len(voters))
+    return HostSurvey(states, lost, tuple(survivors), tuple(outsiders), len(voters))
 
 
 def lacks_unit(host: Host, component: str) -> PreflightError:
@@ -146,14 +147,35 @@ def _unlisted_members(cluster: Cluster, voters: dict[str, Member]) -> dict[str, 
     return {host.name: host for host in found}
 
 
-def _by_cluster(states: dict[str, HostState]) -> tuple[tuple[Survivor, ...], tuple[Survivor, ...]]:
-    """Split the members with data; an emptied first member has the old cluster ID, but not the old kube-system."""
-    files = {name: state.files for name, state in states.items() if state.files}
-    found = [Survivor(name, each.data, each.log) for name, each in files.items() if each.data and each.log]
-    best = max(found, key=lambda each: each.data.revision, default=None)
-    own = [x for x in found if best and (x.log.cluster_id, x.data.uid) == (best.log.cluster_id, best.data.uid)]
-    own.sort(key=lambda each: each.log.position, reverse=True)
-    return tuple(own), tuple(each for each in found if each not in own)
+def _without_other_roles(session: Session, unlisted: dict[str, Host], dead: Sequence[str]) -> dict[str, Host]:
+    """Return the ``unlisted`` members whose hosts do not answer; raises PreflightError for a ``dead`` host that does.
+
+    A worker may have the name or the address of a former member, and must not be fenced and deleted for that.
+    """
+    cluster = session.cluster
+    names = {*unlisted, *dead} - {host.name for host in (*cluster.masters, *cluster.etcd)}
+    hosts = [host for name, host in cluster.hosts().items() if name in names]
+    silent = dict(unlisted)
+    for name, result in on_each(hosts, lambda host: etcd_data.read_installed(session.ssh, host)).items():
+        if isinstance(result, ScalerError):
+            _must_be_as_named(cluster, cluster.hosts()[name], result, dead=name in dead)
+        elif name in dead:
+            raise _is_not_dead(name)
+        elif result.member:
+            groups = "masters and etcd" if cluster.own_etcd else "etcd"
+            raise PreflightError(
+                f"{name} is a member of etcd, but not in the inventory's group {cluster.group_name('etcd')}",
+                hint=f"finish its join: scaler runs resume; if etcd has no quorum, list it under {groups}; {UNCHANGED}",
+            )
+        else:
+            del silent[name]
+    return silent
+
+
+def _is_not_dead(name: str) -> PreflightError:
+    return PreflightError(
+        f"{name} is not dead: SSH answers there", hint=f"leave it out of --dead-hosts, or power it off; {UNCHANGED}"
+    )
 
 
 def _must_be_as_named(cluster: Cluster, host: Host, result: HostState | ScalerError, *, dead: bool) -> None:
@@ -164,10 +186,7 @@ def _must_be_as_named(cluster: Cluster, host: Host, result: HostState | ScalerEr
         return
     member = result.installed.member
     if dead and not result.is_blank:
-        raise PreflightError(
-            f"{host.name} is not dead: SSH answers there",
-            hint=f"leave it out of --dead-hosts, or power it off; {UNCHANGED}",
-        )
+        raise _is_not_dead(host.name)
     lacks = [ETCD] if host in cluster.etcd and not member else []
     lacks += [APISERVER] if host in cluster.masters and APISERVER not in result.installed.files else []
     if lacks and not result.is_blank:

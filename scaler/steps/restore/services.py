@@ -4,20 +4,24 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
 from scaler.facts import etcd_data
+from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
+from scaler.model.etcd_data import MemberFiles
+from scaler.plan import restore_data
 from scaler.plan.quorum import quorum
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import client_url, converge, data_difference
-from scaler.steps.restore.data import PROOFS, PROVE_DATA, STAGE_DATA, member_on, restore_of
+from scaler.steps.restore.data import PROOFS, PROVE_DATA, STAGE_DATA, restore_of, run_script
 from scaler.steps.restore.fence import must_be_silent
+from scaler.steps.restore.guard import must_be_replaceable
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
@@ -50,7 +54,7 @@ class HaltControlPlane(FixedDescription, NoUndo):
 
     title = "Stop the control plane"
     description = (
-        "Verify again that the lost hosts are silent.",
+        "Verify again that the lost hosts are silent, and that no quorum serves data that would be lost.",
         "Stop and disable the API servers, controller managers and schedulers, then etcd. Pods keep running.",
     )
 
@@ -59,6 +63,8 @@ class HaltControlPlane(FixedDescription, NoUndo):
         restore = restore_of(context)
         members, masters = ([h for h in hosts if h.name in names] for names in (restore.members, restore.masters))
         must_be_silent(context.ssh, members, restore.fenced)
+        before = _on_all(members, lambda host: _read_member(context, host))
+        _must_still_be_safe(context, before)
 
         def stop_master(host: Host) -> None:
             units.stop(context, host, *CONTROLLERS)
@@ -67,18 +73,67 @@ class HaltControlPlane(FixedDescription, NoUndo):
 
         failures = failures_on(masters, stop_master)
         failures = failures or failures_on(members, lambda host: units.stop(context, host, ETCD_UNIT))
-        source = context.plan.host(restore.source)
-        if not failures and _has_new_writes(context, source):
-            context.say(f"{source.name} has received writes since its data was copied: copying it again")
-            return PROVE_DATA.apply(context, [source]) or STAGE_DATA.apply(context, members)
+        if failures:
+            return failures
+        source = _newer_source(context, before, _record_stop(context, members))
+        if source is None:
+            return {}
+        context.say(f"{source.name} has received writes since the data was copied: copying its data")
+        failures = PROVE_DATA.apply(context, [source]) or STAGE_DATA.apply(context, members)
+        # Staging has written new records.
+        _record_stop(context, members)
         return failures
 
 
-def _has_new_writes(context: StepContext, source: Host) -> bool:
-    """Return whether the survivor's log has grown since this run has proven a copy of it."""
-    proven = context[PROOFS][-1].position if context[PROOFS] else None
-    log = proven and etcd_data.read_files(context.ssh, source, member_on(context, source)).log
-    return bool(log and log.position != proven)
+def _on_all(members: Sequence[Host], read: Callable[[Host], MemberFiles]) -> dict[str, MemberFiles]:
+    found = {}
+    for name, result in on_each(members, read).items():
+        if isinstance(result, ScalerError):
+            raise result
+        found[name] = result
+    return found
+
+
+def _read_member(context: StepContext, host: Host) -> MemberFiles:
+    installed = etcd_data.read_installed(context.ssh, host)
+    return etcd_data.read_member(context.ssh, host, installed, context.cluster.settings) or MemberFiles()
+
+
+def _record_stop(context: StepContext, members: Sequence[Host]) -> dict[str, MemberFiles]:
+    failed = "the end of its log cannot be recorded"
+    return _on_all(members, lambda host: run_script(context, host, "record_stop", MemberFiles, failed))
+
+
+def _must_still_be_safe(context: StepContext, members: Mapping[str, MemberFiles]) -> None:
+    """Raise an error if members were started, or got other data, since the plan was made."""
+    restore = restore_of(context)
+    continues = not context[PROOFS]
+    names_file = restore.snapshot is not None and not context.plan.resumes and not continues
+    waiting = {name: files for name, files in members.items() if files.awaits_swap}
+    must_be_replaceable(context.cluster, restore, waiting, names_file=names_file)
+    for name, files in members.items():
+        if not files.has_record_of(restore):
+            raise StepError(f"{name}: another restore has replaced the staged data", hint="wait until it has ended")
+        if continues and name in waiting and files.has_run_since_stop:
+            raise StepError(f"{name} has run since the plan was made", hint="run the same command again")
+
+
+def _newer_source(
+    context: StepContext, before: Mapping[str, MemberFiles], stopped: Mapping[str, MemberFiles]
+) -> Host | None:
+    """Return the survivor with the newest log, if that has entries which the proven data lacks."""
+    proof = context[PROOFS][-1] if context[PROOFS] else None
+    if proof is None or proof.log is None:
+        return None
+    survivors = []
+    for name, files in before.items():
+        if files.data and (log := stopped[name].log):
+            survivors.append(restore_data.Survivor(name, files.data, log))
+    own = [
+        member for member in survivors if member.cluster == (proof.log.cluster_id, proof.data.uid) and member.is_listed
+    ]
+    newest = max(restore_data.sound(own), key=lambda member: member.log.position, default=None)
+    return context.plan.host(newest.name) if newest and newest.log.position > proof.log.position else None
 
 
 class StartMembers(FixedDescription, NoUndo):

@@ -1,68 +1,100 @@
-"""Read etcd's database, or a snapshot of it, without etcd: a member without quorum may answer no request.
+"""Read a snapshot, or the database of a member that does not write to it, without etcd.
 
 The file has bbolt's format: two meta pages, then a B+tree of buckets. This also runs on the controller.
 """
 
 import contextlib
 import json
-import mmap
-import re
+import os
 import struct
-from typing import Any, Dict, Iterator, Optional, Set, Tuple
+from typing import Iterator, Set, Tuple
 
-from scaler.facts.scripts.common import CERTIFICATE, Json
+from scaler.facts.scripts.common import Json
 from scaler.facts.scripts.etcd.log import fields
+from scaler.facts.scripts.etcd.objects import StoredObjects
 
 _MAGIC = 0xED0CDAED
 _BRANCH, _LEAF = 1, 2
 # The size of a page's header, of each element after it, and of a bucket's header.
 _HEADER = 16
-_COMPACTED = b"finishedCompactRev"
-_MAX_KEY_BYTES = 400
-_OBJECT = re.compile(
-    rb"/(namespaces|minions)/[^/]+$|/configmaps/kube-system/(extension-apiserver-authentication|kube-root-ca\.crt)$"
-)
-_LEASE = re.compile(rb"/leases/kube-(system|node-lease)/")
+_LARGEST_VALUE = 64 << 20
+# Buckets and their keys.
+_COMPACTED = b"meta", b"finishedCompactRev"
+_STORAGE_VERSION = b"meta", b"storageVersion"
+_AUTHENTICATES = b"auth", b"authEnabled"
+
+
+class ChangedError(ValueError):
+    """etcd wrote to the file while it was read: it reuses pages, so the result cannot be trusted."""
 
 
 class DatabaseFile:
     """The buckets of a file. A damaged file raises ValueError, IndexError or struct.error."""
 
-    def __init__(self, content: mmap.mmap) -> None:
-        self.content = content
-        self._page_size = struct.unpack_from("<I", content, _HEADER + 8)[0]
-        metas = [content[at + _HEADER : at + _HEADER + 64] for at in (0, self._page_size)]
-        valid = [struct.unpack("<4I6Q", meta) for meta in metas if _is_valid(meta)]
-        if not valid:
-            raise ValueError("it is no database of etcd")
-        root, _, _, pages, _, _ = max(valid, key=lambda meta: meta[8])[4:]
-        if pages * self._page_size > len(content):
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._page_size = struct.unpack("<I", self.read(_HEADER + 8, 4))[0]
+        self._root, pages, self._transaction = self._newest_meta()
+        self.size = pages * self._page_size
+        if self.size > os.fstat(descriptor).st_size:
             raise ValueError("it is shorter than its header says")
-        self._buckets = {name: at for name, at, _ in self._elements(root * self._page_size, set())}
+
+    def read(self, at: int, size: int) -> bytes:
+        if size > _LARGEST_VALUE:
+            raise ValueError("the value at byte %d is damaged" % at)
+        return os.pread(self._descriptor, size, at)
+
+    def has_changed(self) -> bool:
+        return self._newest_meta()[2] != self._transaction
 
     def items(self, bucket: bytes) -> Iterator[Tuple[bytes, int, int]]:
         """Yield each key of ``bucket`` in order, with the offset and the size of its value."""
-        if bucket in self._buckets:
-            at = self._buckets[bucket]
-            root = struct.unpack_from("<Q", self.content, at)[0]
-            # A small bucket has its page after its header.
-            yield from self._elements(root * self._page_size if root else at + _HEADER, set())
+        for name, at, _ in self._elements(self._root * self._page_size, set()):
+            if name == bucket:
+                root = struct.unpack("<Q", self.read(at, 8))[0]
+                # A small bucket has its page after its header.
+                yield from self._elements(root * self._page_size if root else at + _HEADER, set())
 
-    def compaction(self) -> Optional[int]:
-        """Return the offset of the revision of the last compaction; None if there has been none."""
-        return next((at for key, at, _ in self.items(b"meta") if key == _COMPACTED), None)
+    def get(self, bucket: bytes, key: bytes) -> bytes:
+        """Return a value; empty if there is none."""
+        for name, at, size in self.items(bucket):
+            if name == key:
+                return self.read(at, size)
+        return b""
+
+    def overwrite(self, bucket: bytes, key: bytes, start: bytes) -> None:
+        """Replace the first bytes of a value."""
+        for name, at, size in self.items(bucket):
+            if name == key and size >= len(start):
+                os.pwrite(self._descriptor, start, at)
+                os.fsync(self._descriptor)
+                return
+        raise ValueError("the database has no %s" % key.decode())
+
+    def _newest_meta(self) -> Tuple[int, int, int]:
+        """Return the root page, the number of pages, and the ID of the last transaction."""
+        metas = [self.read(at + _HEADER, 64) for at in (0, self._page_size)]
+        valid = [struct.unpack("<4I6Q", meta) for meta in metas if _is_valid(meta)]
+        if not valid:
+            raise ValueError("it is no database of etcd")
+        root, _, _, pages, transaction, _ = max(valid, key=lambda meta: meta[8])[4:]
+        return root, pages, transaction
 
     def _elements(self, page: int, visited: Set[int]) -> Iterator[Tuple[bytes, int, int]]:
-        flags, count = struct.unpack_from("<HH", self.content, page + 8)
+        flags, count = struct.unpack("<HH", self.read(page + 8, 4))
         if flags not in (_BRANCH, _LEAF) or page in visited:
             raise ValueError("the page at byte %d is damaged" % page)
-        visited.add(page)
-        for at in range(page + _HEADER, page + _HEADER * (count + 1), _HEADER):
+        table = self.read(page, _HEADER * (count + 1))
+        for at in range(_HEADER, _HEADER * (count + 1), _HEADER):
             if flags == _BRANCH:
-                yield from self._elements(struct.unpack_from("<Q", self.content, at + 8)[0] * self._page_size, visited)
+                # Only branches can form a cycle, and leaves are too many to remember.
+                visited.add(page)
+                child = struct.unpack_from("<Q", table, at + 8)[0]
+                yield from self._elements(child * self._page_size, visited)
             else:
-                start, key_size, size = struct.unpack_from("<III", self.content, at + 4)
-                yield self.content[at + start : at + start + key_size], at + start + key_size, size
+                distance, key_size, size = struct.unpack_from("<III", table, at + 4)
+                start = page + at + distance
+                yield self.read(start, key_size), start + key_size, size
 
 
 def _is_valid(meta: bytes) -> bool:
@@ -77,64 +109,72 @@ def _is_valid(meta: bytes) -> bool:
 def _opened(path: str, *, write: bool = False) -> Iterator[DatabaseFile]:
     with open(path, "r+b" if write else "rb") as file:
         try:
-            with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_WRITE if write else mmap.ACCESS_READ) as content:
-                yield DatabaseFile(content)
-        except (struct.error, LookupError, OverflowError, RecursionError, TypeError):
+            database = DatabaseFile(file.fileno())
+            try:
+                yield database
+            finally:
+                if database.has_changed():
+                    raise ChangedError("etcd is writing to it")
+        except (struct.error, AttributeError, LookupError, OverflowError, RecursionError, TypeError):
             raise ValueError("its content is damaged") from None
+
+
+def _revision(stored: bytes) -> int:
+    return int.from_bytes(stored[:8], "big")
 
 
 def summarize(path: str) -> Json:
     """Return revision and members of a database, and what identifies its cluster; raises ValueError or OSError."""
     with _opened(path) as database:
-        content, compacted = database.content, database.compaction()
-        revision, lease = 0, b""
-        objects: Dict[bytes, bytes] = {}
+        objects = StoredObjects()
+        stored_as = b""
         for stored_as, at, size in database.items(b"key"):
-            revision = struct.unpack_from(">q", stored_as)[0]
-            # A value begins with the tag and the length of its key.
-            head = content[at : at + min(size, _MAX_KEY_BYTES)]
-            key = head[2 : 2 + head[1]] if head[:1] == b"\n" else b""
-            deleted = stored_as[17:] == b"t"
-            if _OBJECT.search(key):
-                objects[key] = b"" if deleted else fields(content[at : at + size]).get(5, b"")
-            elif _LEASE.search(key) and not deleted:
-                lease = content[at : at + size]
-        members = [json.loads(content[at : at + size].decode()) for _, at, size in database.items(b"members")]
-        live = {key.decode("latin-1"): value for key, value in objects.items() if value}
-        system = next((value for key, value in live.items() if key.endswith("/namespaces/kube-system")), b"")
-        return {
-            "revision": max(revision, struct.unpack_from(">q", content, compacted)[0] if compacted else 0),
-            "members": [
-                {"ID": m["id"], "name": m.get("name", ""), "peerURLs": m["peerURLs"], "isLearner": "isLearner" in m}
-                for m in members
-            ],
-            "uid": (_field(system, 1, 5) or b"unknown").decode("latin-1") if system else "",
-            "cas": sorted(set(CERTIFICATE.findall(b"".join(live.values()).decode("latin-1")))),
-            "written": _field(fields(lease).get(5, b""), 2, 4, 1),
-            "namespaces": sorted(key.rpartition("/")[2] for key in live if "/namespaces/" in key),
-            "node_uids": {key.rpartition("/")[2]: _uid(live[key]) for key in live if "/minions/" in key},
-        }
+            pair = fields(database.read(at, size))
+            key = pair.get(1, b"").decode("latin-1")
+            if stored_as[17:] == b"t":
+                objects.delete(key)
+            else:
+                objects.put(key, pair.get(5, b""))
+        members = [json.loads(database.read(at, size).decode()) for _, at, size in database.items(b"members")]
+        alarms = [fields(key) for key, _, _ in database.items(b"alarm")]
+        return dict(
+            objects.summary(),
+            revision=max(_revision(stored_as), _revision(database.get(*_COMPACTED))),
+            members=[_as_etcdctl_lists(member) for member in members],
+            alarms=[{"memberID": alarm.get(1, 0), "alarm": alarm.get(2, 0)} for alarm in alarms],
+            encryptions=objects.encryptions(),
+            size_bytes=database.size,
+            storage_version=database.get(*_STORAGE_VERSION).decode(),
+        )
 
 
-def _uid(stored: bytes) -> str:
-    return str((b"" + (_field(stored, 1, 5) or b"")).decode("latin-1"))
+def _as_etcdctl_lists(member: Json) -> Json:
+    return {
+        "ID": member["id"],
+        "name": member.get("name", ""),
+        "peerURLs": member["peerURLs"],
+        "isLearner": "isLearner" in member,
+    }
 
 
-def _field(stored: bytes, *numbers: int) -> Any:
-    """Return a nested field of an object that the API server has stored as protobuf; None if it is encrypted."""
-    with contextlib.suppress(KeyError, TypeError, ValueError):
-        value = fields(stored[4:])[2] if stored.startswith(b"k8s\0") else b""
-        for number in numbers:
-            value = fields(value)[number]
-        return value
-    return None
+def last_key_revision(path: str) -> int:
+    """Return the revision from which --bump-revision counts; a compaction may have removed later deletions."""
+    with _opened(path) as database:
+        return max((_revision(key) for key, _, _ in database.items(b"key")), default=0)
 
 
 def raise_revision(path: str, revision: int) -> None:
     """Mark a database as compacted at ``revision``; etcd continues from there. For versions without --bump-revision."""
     with _opened(path, write=True) as database:
-        at = database.compaction()
-        if at is None:
-            raise ValueError("%s was never compacted" % path)
-        struct.pack_into(">q", database.content, at, revision)
-        database.content.flush()
+        database.overwrite(*_COMPACTED, struct.pack(">q", revision))
+
+
+def authenticates(path: str) -> bool:
+    with _opened(path) as database:
+        return database.get(*_AUTHENTICATES) == b"\1"
+
+
+def set_authentication(path: str, *, enabled: bool) -> None:
+    """Switch the authentication of a copy that has had it; its users and roles stay."""
+    with _opened(path, write=True) as database:
+        database.overwrite(*_AUTHENTICATES, bytes([enabled]))

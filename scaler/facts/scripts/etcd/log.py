@@ -8,9 +8,10 @@ import contextlib
 import glob
 import os
 import struct
-from typing import Any, Dict, List, NamedTuple, Tuple
+from typing import Any, Dict, Iterator, List, NamedTuple, Set, Tuple
 
 _METADATA, _ENTRY, _STATE, _SNAPSHOT = 1, 2, 3, 5
+_CONFIGURATION_CHANGE = 1
 # A power cut can tear the records of the last write. etcd itself verifies the earlier ones when it starts.
 _VERIFIED_RECORDS = 64
 _PADDED = 1 << 63
@@ -50,18 +51,21 @@ def _varint(data: bytes, at: int) -> Tuple[int, int]:
 
 def fields(message: bytes) -> Dict[int, Any]:
     """Return the integers and byte strings of a protobuf message by field number; raises ValueError."""
-    found: Dict[int, Any] = {}
+    return dict(_each_field(message))
+
+
+def _each_field(message: bytes) -> Iterator[Tuple[int, Any]]:
     at = 0
     while at < len(message):
         tag, at = _varint(message, at)
         value, at = _varint(message, at)
         if tag & 7 == 0:
-            found[tag >> 3] = value
+            yield tag >> 3, value
         elif tag & 7 == 2 and at + value <= len(message):
-            found[tag >> 3], at = message[at : at + value], at + value
+            yield tag >> 3, message[at : at + value]
+            at += value
         else:
             raise ValueError("a field is incomplete or has an unknown type")
-    return found
 
 
 def _encoded(number: int) -> bytes:
@@ -119,9 +123,13 @@ def _records(path: str) -> List[Record]:
     return found
 
 
+def _sorted_files(directory: str, pattern: str) -> List[str]:
+    return sorted(glob.glob(os.path.join(glob.escape(directory), pattern)))
+
+
 def read_log(directory: str) -> Log:
     """Read the last two files of the log in ``directory``, since the last one may have no entry; raises ValueError."""
-    paths = sorted(glob.glob(os.path.join(glob.escape(directory), "*.wal")))[-2:]
+    paths = _sorted_files(directory, "*.wal")[-2:]
     ids: Dict[int, Any] = {}
     state: Dict[int, Any] = {}
     records: List[Record] = []
@@ -143,6 +151,43 @@ def read_log(directory: str) -> Log:
     if not ids or not records:
         raise ValueError("%s has no readable log" % directory)
     return Log(ids.get(2, 0), ids.get(1, 0), term, index, state, paths[-1], records[-1])
+
+
+def known_to_raft(ids: Set[int], snap_directory: str, wal_directory: str) -> Set[int]:
+    """Return those of the member ``ids`` that raft's configuration has had; all of them if that cannot be read.
+
+    A restore with etcd 3.4 leaves the former members in the database, where they stay through upgrades.
+    """
+    unknown = set(ids)
+    try:
+        for member_id in _configured_ids(snap_directory, wal_directory):
+            unknown.discard(member_id)
+            if not unknown:
+                break
+    except (KeyError, OSError, TypeError, ValueError):
+        return ids
+    return ids - unknown or ids
+
+
+def _configured_ids(snap_directory: str, wal_directory: str) -> Iterator[int]:
+    """Yield the members of raft's last snapshot, then those that the log names."""
+    for path in _sorted_files(snap_directory, "*.snap")[-1:]:
+        with open(path, "rb") as file:
+            snapshot = fields(file.read())[2]
+        metadata = fields(snapshot)[2]
+        yield from _ids_in(fields(metadata)[1])
+    for path in reversed(_sorted_files(wal_directory, "*.wal")):
+        for record in _records(path):
+            values = fields(record.data)
+            if record.kind == _SNAPSHOT:
+                yield from _ids_in(values.get(3, b""))
+            elif record.kind == _ENTRY and values.get(1) == _CONFIGURATION_CHANGE:
+                yield fields(values[4])[3]
+
+
+def _ids_in(configuration: bytes) -> List[int]:
+    """Return the voting members and the learners."""
+    return [value for number, value in _each_field(configuration) if number in (1, 2)]
 
 
 def commit_all(log: Log) -> None:

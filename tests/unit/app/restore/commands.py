@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import json
+import threading
 from typing import TYPE_CHECKING, Any
 
+import pytest
+
 from scaler.engine import lock
+from scaler.engine.journal import Journal
 from scaler.gateways.kube import lease
 from tests.fakes.control_plane import CONTROLLERS
 from tests.unit.cli.commands import run_json, unfinished
+from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
+    from scaler.engine.events import Event
     from tests.fakes.restore import RestorableCluster
 
 ON_MASTERS = {"on_masters": True}
@@ -44,3 +50,35 @@ def assert_serves(cluster: RestorableCluster, masters: list[str], members: list[
     assert not cluster.off & {*cluster.kube.of("Node"), *groups["loadbalancers"]}
     assert {tuple(cluster.balancers[name].servers) for name in groups["loadbalancers"]} == {tuple(masters)}
     assert not list(cluster.directory.glob("hosts/*/etcd/*/*.db"))
+
+
+def kill_at(moment: int | str, cluster: RestorableCluster, argv: list[str]) -> str:
+    """Kill the command at a journal event or a change of a host, by name or number; return that event, or nothing."""
+    events, killed, write = list[str](), list[str](), Journal.on_event
+    others = set(threading.enumerate())
+
+    def tick(event: str) -> None:
+        events.append(event)
+        if killed or moment in {event, len(events)}:
+            killed.append(event)
+            # A killed process releases no Lease.
+            cluster.kube.down = "killed"
+            raise KilledError
+
+    def on_event(journal: Journal, event: Event) -> None:
+        write(journal, event)
+        if event.kind in {"run-started", "step-intent", "step-done"}:
+            tick(f"{event.kind} {event.step}")
+
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(Journal, "on_event", on_event)
+        patched.setattr(cluster, "heard", [lambda: tick(cluster.events[-1])])
+        try:
+            run(*argv)
+        except KilledError:
+            for thread in set(threading.enumerate()) - others:
+                thread.join(5)
+            cluster.kube.down = ""
+            cluster.fakes.clock.sleep(1)
+            return killed[0]
+    return ""

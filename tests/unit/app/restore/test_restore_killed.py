@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-import threading
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.engine.journal import Journal
 from tests.fakes.restore import FIRST_CLUSTER
-from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, run, save
+from tests.messages import naming
+from tests.unit.app.restore.commands import ON_MASTERS, assert_serves, kill_at, run, save
 from tests.unit.cli.commands import unfinished
-from tests.unit.engine.faults import KilledError
 
 if TYPE_CHECKING:
-    from scaler.engine.events import Event
-    from tests.fakes.restore import RestorableCluster
     from tests.unit.app.restore.conftest import Build
 
 # The cluster, its lost hosts, whether a snapshot is named, and the masters and members afterwards.
@@ -27,38 +23,6 @@ CASES: dict[str, tuple[dict[str, Any], str, bool, list[str], list[str]]] = {
     "survivors": ({"masters": 1, "etcd": 4}, "e1,e2", False, ["m1"], ["e3", "e4"]),
     "rebuild-both": ({"masters": 1, "etcd": 1}, "m1,e1", True, ["m4"], ["e4"]),
 }
-
-
-def kill_at(moment: int | str, cluster: RestorableCluster, argv: list[str]) -> str:
-    """Kill the command at a journal event or a change of a host, by name or number; return that event, or nothing."""
-    events, killed, write = list[str](), list[str](), Journal.on_event
-    others = set(threading.enumerate())
-
-    def tick(event: str) -> None:
-        events.append(event)
-        if killed or moment in {event, len(events)}:
-            killed.append(event)
-            # A killed process releases no Lease.
-            cluster.kube.down = "killed"
-            raise KilledError
-
-    def on_event(journal: Journal, event: Event) -> None:
-        write(journal, event)
-        if event.kind in {"run-started", "step-intent", "step-done"}:
-            tick(f"{event.kind} {event.step}")
-
-    with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(Journal, "on_event", on_event)
-        patched.setattr(cluster, "heard", [lambda: tick(cluster.events[-1])])
-        try:
-            run(*argv)
-        except KilledError:
-            for thread in set(threading.enumerate()) - others:
-                thread.join(5)
-            cluster.kube.down = ""
-            cluster.fakes.clock.sleep(1)
-            return killed[0]
-    return ""
 
 
 @pytest.mark.parametrize(
@@ -87,7 +51,11 @@ def test_killed_at_each_event_the_restore_is_finished(build: Build, case: str, s
             written.add("after")
         print(number, event)  # noqa: T201 - shown if the test fails
         if not resume or unfinished():
-            run(*(["runs", "resume"] if resume else argv))
+            # While the old data is served, only the command that names the file replaces it.
+            is_served = cluster.cluster_id == FIRST_CLUSTER and cluster.etcd.quorate
+            if resume and is_served:
+                assert run("runs", "resume", code=5)["hint"] == naming("scaler restore --snapshot", argv[-1])
+            run(*(["runs", "resume"] if resume and not is_served else argv))
             assert_serves(cluster, masters, members)
         assert written <= set(cluster.kube.of("Namespace"))
         assert all(cluster.old_data(name) == ([] if "rebuild" in case else [FIRST_CLUSTER]) for name in members)
