@@ -80,6 +80,7 @@ class RestorableCluster(FakeControlPlane):
 
     def state(self) -> object:
         """Return everything on the hosts and in the inventory."""
+        self.replicate()
         paths = [*self.directory.glob("hosts/**/*"), self.directory / "hosts.yml", self.directory / "fenced.txt"]
         hosts = [(sorted(each.units), each.files) for each in self.machines.values()]
         servers = [each.servers for each in self.balancers.values()]

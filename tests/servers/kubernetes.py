@@ -42,7 +42,7 @@ class ApiServer:
 
 
 @contextlib.contextmanager
-def running(directory: Path) -> Iterator[ApiServer]:
+def running(directory: Path, *options: str) -> Iterator[ApiServer]:
     """Run an API server with its etcd in ``directory``; the store is filled first, which takes minutes once."""
     if reason := _fill_store():
         (pytest.skip if os.environ.get("NO_LAB") else pytest.fail)(f"no API server can be built here: {reason}")
@@ -75,6 +75,7 @@ def running(directory: Path) -> Iterator[ApiServer]:
         "--max-requests-inflight=400",
         # No Service has an address on loopback.
         "--endpoint-reconciler-type=none",
+        *options,
     ]
     url = f"https://127.0.0.1:{secure}"
     with _process(argv, directory / "etcd.log"), _process(api, directory / "api.log") as process:

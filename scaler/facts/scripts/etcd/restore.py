@@ -124,11 +124,15 @@ def begin(place: Place) -> Json:
     with _alone():
         os.makedirs(place["data"], mode=0o700, exist_ok=True)
         os.makedirs(work(place), mode=0o700, exist_ok=True)
-        if _record(place).get("phase") in ("staged", "swapping"):
-            # That restore cannot continue without its copies.
-            _delete(work(place, "record"))
-        _delete(*_copies(place))
+        _delete_copies(place)
     return {}
+
+
+def _delete_copies(place: Place) -> None:
+    if _record(place).get("phase") in ("staged", "swapping"):
+        # That restore cannot continue without its copies.
+        _delete(work(place, "record"))
+    _delete(*_copies(place))
 
 
 def _copies(place: Place) -> List[str]:
@@ -324,9 +328,9 @@ def swap(place: Place, suffix: str) -> Json:
     """Keep the member's files in directories that end with ``suffix``, and put the restored ones in their place."""
     with _alone():
         record = _record(place)
-        if record.get("phase") not in ("staged", "swapping"):
-            if not record:
-                raise SystemExit("another restore has deleted the staged data")
+        if not record:
+            raise SystemExit("another restore has deleted the staged data")
+        if record["phase"] in ("swapped", "finished"):
             return {}
         _write_record(place, dict(record, phase="swapping"))
         # An older release may have staged the files, beside a mount point.
@@ -343,7 +347,8 @@ def swap(place: Place, suffix: str) -> Json:
 def finish(place: Place, suffix: str) -> Json:
     """Delete the copies, and record the end of the restore; return the directories with the old data."""
     with _alone():
-        _delete(*_copies(place))
-        _write_record(place, dict(_record(place), phase="finished"))
+        _delete_copies(place)
+        if _record(place):
+            _write_record(place, dict(_record(place), phase="finished"))
     old = [directory.old(suffix) for directory in swaps(place)]
     return {"paths": list(filter(os.path.lexists, old))}

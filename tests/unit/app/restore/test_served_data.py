@@ -42,13 +42,12 @@ def swap_only(cluster: RestorableCluster, *names: str) -> str:
 def serve_for_a_week(cluster: RestorableCluster, *names: str, abandons: bool) -> None:
     cluster.start(*names)
     if abandons:
-        run("runs", "abandon", *unfinished())
+        run("runs", "abandon", unfinished()[0]["run"])
     cluster.fakes.clock.sleep(WEEK)
     cluster.write("this-week")
 
 
 def assert_refused(cluster: RestorableCluster, *argv: str) -> dict[str, str]:
-    cluster.replicate()
     before = cluster.state()
     error = run(*argv, code=5)
     assert cluster.state() == before
@@ -120,7 +119,7 @@ def test_a_stale_member_with_a_higher_revision_does_not_overrule_the_majority(bu
         cluster.stop("m1", "m2")
         assert run("restore")["plan"]["restore"]["source"] == "m1"
     else:
-        assert assert_refused(cluster, "restore")["message"] == naming("quorum", "m3")
+        assert assert_refused(cluster, "restore")["message"] == naming("m3", "another etcd cluster")
     assert "served" in cluster.kube.of("Namespace")
 
 
