@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from functools import cached_property
-from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from scaler.app import networks, pod_addresses
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts import installed_node
 from scaler.gateways.ssh import on_each
-from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, Rejoin, is_stray, overlaps
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.install.node_cidrs import are_from_node_cidrs
+from scaler.model.rejoin import BEFORE_ANNOTATION, Rejoin, free_cidrs, is_stray, overlaps
 from scaler.preflight import Finding
-from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.steps.rejoin.cordons import was_cordoned
 
 if TYPE_CHECKING:
     from collections.abc import Container, Sequence
@@ -78,14 +77,14 @@ class RejoinFinder:
             resets_pod_network=bool(stale) or (self._uses_node_cidrs and not (node or kept)),
             keeps_files=keeps_files,
             moves_kubelet=self._moves_kubelet(host, installed),
-            stays_cordoned=node is not None and _was_cordoned(node),
+            stays_cordoned=node is not None and was_cordoned(node),
         )
         message = _describe(node, rejoin, stale)
         self.findings.append(Finding(check="rejoin", host=host.name, message=message, warning=True))
 
     @cached_property
     def _uses_node_cidrs(self) -> bool:
-        return pod_addresses.are_from_node_cidrs(self.session.cluster.settings, networks.network(self.session))
+        return are_from_node_cidrs(self.session.cluster.settings, networks.network(self.session))
 
     def _used_cidrs(self, installed: InstalledNode) -> list[str]:
         """Return the pod CIDRs that the host uses, first those that its running pods have."""
@@ -103,13 +102,7 @@ class RejoinFinder:
         """Return one of the ``used`` CIDRs for each pod network; none, unless all of them can be given to a Node."""
         taken = [cidr for node in self.state.nodes for cidr in node.spec.pod_cidrs]
         taken += [cidr for rejoin in self.rejoins.values() for cidr in rejoin.kept_cidrs]
-        free = []
-        for network, mask in self.session.cluster.settings.node_masks.items():
-            cidr = next((each for each in used if overlaps(each, [network])), "")
-            if not cidr or ip_network(cidr, strict=False).prefixlen != mask or overlaps(cidr, taken):
-                return ()
-            free.append(cidr)
-        return tuple(free)
+        return free_cidrs(used, taken, self.session.cluster.settings.node_masks)
 
     def _moves_kubelet(self, host: Host, installed: InstalledNode) -> bool:
         """Return whether the kubelet needs another endpoint; a host that stays in its group keeps the one it has."""
@@ -127,14 +120,6 @@ class RejoinFinder:
             return PreflightError(f"{problem}, which is not free", hint=f"write a free pod CIDR there, {again}")
         own = ", ".join(node.spec.pod_cidrs)
         return PreflightError(f"{problem}, its Node has {own}", hint=f"write {own} there on {host.name}, {again}")
-
-
-def _was_cordoned(node: Node) -> bool:
-    """Return whether people have cordoned ``node``."""
-    annotations = node.metadata.annotations
-    if BEFORE_ANNOTATION in annotations:
-        return annotations[BEFORE_ANNOTATION] == CORDONED
-    return node.spec.unschedulable and annotations.keys().isdisjoint({RUN_ANNOTATION, LEAVING_ANNOTATION})
 
 
 def _describe(node: Node | None, rejoin: Rejoin, stale: Sequence[str]) -> str:

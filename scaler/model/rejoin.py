@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
 # On the Node of an unfinished rejoin: its state before, which a rollback restores.
 BEFORE_ANNOTATION = "scaler.dev/before-join"
@@ -39,3 +39,14 @@ def is_stray(address: str, node_cidrs: Sequence[str], pod_networks: Iterable[str
     """Return whether an address, or a CIDR, is in the pod network, but outside a Node's pod CIDR of its family."""
     of_family = [cidr for cidr in node_cidrs if (":" in cidr) == (":" in address)]
     return bool(of_family) and overlaps(address, pod_networks) and not overlaps(address, of_family)
+
+
+def free_cidrs(used: Sequence[str], taken: Sequence[str], masks: Mapping[str, int]) -> tuple[str, ...]:
+    """Return one of the ``used`` CIDRs for each pod network; none, unless all of them can be given to a Node."""
+    free = []
+    for network, mask in masks.items():
+        cidr = next((each for each in used if overlaps(each, [network])), "")
+        if not cidr or ip_network(cidr, strict=False).prefixlen != mask or overlaps(cidr, taken):
+            return ()
+        free.append(cidr)
+    return tuple(free)

@@ -22,7 +22,7 @@ LENGTH = 16
 IGNORED: dict[type[BaseModel], set[str]] = {
     # Explanations, and values that change with the pods or the time.
     AnyPlan: {"pods", "warnings", "untouched"},
-    Plan: {"databases", "dns_nodes"},
+    Plan: {"databases", "dns_nodes", "restored_nodes"},
     Sizing: {"chosen", "passed_over"},
     node_marks.Marks: {"annotations"},
     FromModel: {"expires", "compared", "images"},

@@ -24,6 +24,7 @@ from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.pods import Leaving
+from scaler.plan.restored_nodes import RestoredNodes
 from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
@@ -282,6 +283,7 @@ class Plan(AnyPlan):
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     restore: Restore | None = Field(default=None, exclude_if=lambda value: value is None)
+    restored_nodes: RestoredNodes | None = Field(default=None, exclude_if=lambda value: value is None)
     upgrade: Upgrade | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
     # For defrag: the database of each etcd member, also of those that are skipped.

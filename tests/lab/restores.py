@@ -14,7 +14,7 @@ from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import within
 from tests.lab import foreign
-from tests.lab.conftest import keep_labs, running_cluster
+from tests.lab.conftest import Cluster, keep_labs, running_cluster
 from tests.lab.endpoints import MovingCluster
 
 if TYPE_CHECKING:
@@ -75,3 +75,9 @@ def old_masters_must_serve(cluster: MovingCluster, *names: str) -> None:
         return not any(cluster.kube.at(cluster.server(name)).within(2).why_not_ready() for name in names)
 
     assert within(180, ready, every=1)
+
+
+def save_snapshot(cluster: Cluster) -> str:
+    done = cluster.scaler("snapshot", "--cluster", cluster.where.name, "--output", "json")
+    assert done.status == 0, done.out
+    return str(json.loads(done.out)["data"]["snapshot"])

@@ -91,3 +91,17 @@ def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]
         else:
             yield plan.hosts_of("fences-lost-hosts"), "lift the fence against the members that have returned"
     yield new_balancers(cluster, restore), "configure and start the load balancer, and take the VIP if there is one"
+    yield from _node_changes(plan, cluster)
+
+
+def _node_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
+    names = plan.restored_nodes.names if plan.restored_nodes else ()
+    listed = {host.name for host in (*cluster.masters, *cluster.workers)}
+    members = [name for name in names if name in listed]
+    if plan.batches("repairs-nodes"):
+        yield members, "if its Node does not match the host: cordon or replace it, restart the kubelet"
+        yield [name for name in names if name not in listed], "delete or cordon its Node, unless it still runs as one"
+    if plan.batches("renews-pod-addresses"):
+        yield members, "restart the pods whose addresses the CNI's restored records lack"
+    if plan.batches("moves-restored-objects"):
+        yield members, "restart the system's pods whose restored settings have a former API endpoint"

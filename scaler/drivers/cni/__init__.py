@@ -12,6 +12,7 @@ from scaler.gateways.etcd import Etcd
 from scaler.gateways.kube import Kube
 from scaler.gateways.kube.resources import Resource
 from scaler.gateways.ssh import Ssh
+from scaler.model.address_records import AddressRecords
 from scaler.model.etcd_list import EtcdList
 from scaler.model.facts import HostFacts
 from scaler.model.inventory import Cluster, Host, Settings
@@ -99,6 +100,9 @@ class Cni(Protocol):
     def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
         """Set the list to ``urls``, and record on its ConfigMap that the pods need a restart."""
 
+    def address_records(self, clients: CniClients) -> AddressRecords | None:
+        """Return the addresses that pods have been given; None unless the cluster's etcd stores them."""
+
 
 class Plain:
     """The defaults of a driver, for a network that has nothing to do."""
@@ -160,6 +164,11 @@ class Plain:
 
     def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
         """Do nothing: the network has no list."""
+
+    def address_records(self, clients: CniClients) -> AddressRecords | None:
+        """Return None: each node records the addresses of its own pods."""
+        del clients
+        return None
 
 
 def driver_for(name: str) -> Cni:

@@ -195,6 +195,7 @@ LOCAL_KEYS = {
         "balancer_files",
         "follows",
         "restore",
+        "restored_nodes",
         "databases",
         "file_sources",
         "dns_nodes",

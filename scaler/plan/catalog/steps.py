@@ -49,6 +49,9 @@ Tag = Literal[
     "removes-entries",
     "restarts-cni",
     "evicts-dns",
+    "repairs-nodes",
+    "renews-pod-addresses",
+    "moves-restored-objects",
     # Effects on a cloud's pools.
     "trims-pool",
     "restores-limits",
@@ -416,7 +419,12 @@ STEPS = {
     ),
     "data_swapped": StepEntry("steps.restore.data:SWAP_DATA", "Replace", "swap the data", {"swaps-data"}),
     "members_started": StepEntry("steps.restore.services:START_MEMBERS", "Start", "etcd"),
-    "masters_started": StepEntry("steps.restore.services:START_MASTERS", "Start", "API servers and controllers"),
+    "api_servers_started": StepEntry("steps.restore.api_servers:START_API_SERVERS", "Start", "API servers"),
+    "nodes_repaired": StepEntry("steps.restore.nodes:REPAIR_NODES", "Start", "repair Nodes", {"repairs-nodes"}),
+    "pod_addresses_renewed": StepEntry(
+        "steps.restore.addresses:RENEW_POD_ADDRESSES", "Start", "check pod addresses", {"renews-pod-addresses"}
+    ),
+    "masters_started": StepEntry("steps.restore.services:START_MASTERS", "Start", "controllers"),
     "lease_taken_over": StepEntry("steps.restore.records:TAKE_OVER_LEASE", "Start", "take the Lease"),
     "old_journals_deleted": StepEntry("steps.restore.records:DELETE_OLD_JOURNALS", "Start", "delete outdated journals"),
     "vip_rebuilt": StepEntry("steps.restore.fence:REBUILD_VIP", "Start", "load balancer and VIP"),
@@ -424,7 +432,16 @@ STEPS = {
         "steps.restore.records:WRITE_REBUILT_HOSTS", "Finish", "write the inventory", {"adds-to-inventory"}
     ),
     "lost_nodes_deleted": StepEntry("steps.restore.records:DELETE_LOST_NODES", "Finish", "delete the lost Nodes"),
-    "restore_verified": StepEntry("steps.restore.finish:VERIFY_RESTORE", "Verify", "read a Secret, start a pod"),
+    "restored_objects_moved": StepEntry(
+        "steps.restore.endpoint:MOVE_RESTORED_OBJECTS",
+        "Reconfigure",
+        "replace former endpoints",
+        {"moves-restored-objects"},
+    ),
+    "nodes_reconnected": StepEntry("steps.restore.kubelets:RECONNECT_NODES", "Reconfigure", "reconnect repaired nodes"),
+    "restore_verified": StepEntry(
+        "steps.restore.finish:VERIFY_RESTORE", "Verify", "read a Secret, smoke test", {"evicts-dns"}
+    ),
     "restore_finished": StepEntry("steps.restore.finish:FINISH_RESTORE", "Verify", "list what differs"),
     "pool_sized": StepEntry("cloud.steps.resize_pool:RESIZE_POOL", "Scale", "resize the pool"),
     "pool_nodes_ready": StepEntry(

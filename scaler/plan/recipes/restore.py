@@ -1,4 +1,4 @@
-"""Restore a control plane: prove the data, stage it, stop, fence, swap the data, start, verify.
+"""Restore a control plane: prove the data, stage it, stop, fence, swap the data, start, repair the Nodes, verify.
 
 Every member gets the same data and the same new cluster ID, so all start together and none has to join.
 """
@@ -57,15 +57,32 @@ def service_steps(
     hosts, first = list(dict.fromkeys((*restore.masters, *restore.members))), restore.masters[:1]
     nodes = [name for name in restore.rebuilt if name in restore.masters]
     from_file = restore.way == "snapshot"
+    # The data of a survivor can be old too.
+    replaces = restore.way != "start"
+    has_calico = cluster.settings.cni == "calico"
     return (
         *together(restore.members, "members_started"),
-        *together(restore.masters, "masters_started"),
+        *together(restore.masters, "api_servers_started"),
         *together(first, "lease_taken_over", *only_if(from_file, "old_journals_deleted")),
+        *together(first, *only_if(replaces, "nodes_repaired", *only_if(has_calico, "pod_addresses_renewed"))),
+        *together(restore.masters, "masters_started"),
         *together(new_balancers(cluster, restore), "vip_rebuilt"),
         *together(restore.rebuilt, "rebuilt_hosts_written"),
         *together(lost, *only_if(moves, "endpoint_moved"), "inventory_pruned", "lost_nodes_deleted"),
-        *together(first, *only_if(cluster.settings.cni == "calico" and (lost or from_file), "etcd_clients_updated")),
+        *together(first, *only_if(replaces, "restored_objects_moved")),
+        *together(first, *only_if(has_calico and (lost or from_file), "etcd_clients_updated")),
+        *together(first, *only_if(replaces, "nodes_reconnected")),
         *add_node.join_steps(nodes, network=network),
         *together(first, "restore_verified"),
         *together(hosts, "restore_finished"),
     )
+
+
+def with_entries_removed(steps: Sequence[StepSpec]) -> tuple[StepSpec, ...]:
+    """Return ``steps`` with the removal of the names and routes that other hosts have for the lost ones."""
+    result: list[StepSpec] = []
+    for spec in steps:
+        result.append(spec)
+        if spec.has("removes-from-inventory"):
+            result += together(spec.hosts, "entries_removed")
+    return tuple(result)

@@ -33,7 +33,7 @@ class VerifyRenewal(NoUndo):
         """Wait for a node whose kubelet answers, and run the pod there."""
         renewed = [host.name for host in without(context.plan.hosts, context.later)]
         advice = " (if the network plugin has an expired copy of a certificate, restart its pods)"
-        failure = start_pod(context, renewed, "the renewal")
+        failure = start_pod(context, renewed, "the renewal").failure
         return {hosts[0].name: failure + advice} if failure else {}
 
 

@@ -21,7 +21,7 @@ from scaler.steps.endpoint.edits import change_in
 from scaler.steps.etcd.client_pods import OTHERS_SECONDS, READY_SECONDS, ClientPods, PodRestart
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.inventory import Cluster, Host
@@ -56,8 +56,8 @@ class _Object(NamedTuple):
 class _Search:
     """The ``objects`` to change, and the ``workloads`` to restart; all pods of the ``outdated`` ones must restart."""
 
-    def __init__(self, kube: Kube, cluster: Cluster, change: EndpointChange) -> None:
-        self.move = partial(references.with_endpoint, former=references.former_servers(cluster, change), new=change.new)
+    def __init__(self, kube: Kube, former: Collection[str], change: EndpointChange) -> None:
+        self.move = partial(references.with_endpoint, former=former, new=change.new)
         self.objects, self.workloads, self.outdated = list[_Object](), list[_Object](), set[_Object]()
         self.warnings = dict[_Object, str]()
         changed_keys = set[tuple[str, str, str | None]]()
@@ -84,7 +84,7 @@ def find_objects(
     kube: Kube, cluster: Cluster, change: EndpointChange
 ) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
     """Return the objects that change, the workloads whose pods restart, and warnings."""
-    found = _Search(kube, cluster, change)
+    found = _Search(kube, references.former_servers(cluster, change), change)
     warnings = tuple(f"{each}: {warning}" for each, warning in found.warnings.items())
     return tuple(map(str, found.objects)), tuple(map(str, found.workloads)), warnings
 
@@ -162,24 +162,38 @@ class MoveObjects(FixedDescription, NoUndo):
         """Mark the workloads, change the ConfigMaps, then change and restart one workload after the other."""
         del hosts
         change = change_in(context.plan)
-        found = _Search(context.kube, context.cluster, change)
+        found = _Search(context.kube, references.former_servers(context.cluster, change), change)
         objects = [each for each in found.objects if str(each) in change.objects]
         workloads = [each for each in found.workloads if str(each) in change.workloads]
-        for each in found.outdated.intersection(workloads):
-            _mark(context, each, ALL_PODS)
-        for each in objects:
-            if each not in workloads:
-                _update(context, each, found.move)
-        for each in workloads:
-            if each in objects:
-                _update(context, each, lambda manifest: _hold_rollout(found.move(manifest)))
-            _restart(context, each)
+        _move(context, found, objects, workloads)
         for each in sorted({*found.objects} - {*objects} | {*found.workloads} - {*workloads}):
             command = each.command("edit" if each in found.objects else "rollout restart")
             context.postpone(str(each), f"it needs {change.new}, but was not in the plan: {command}")
         for each, warning in found.warnings.items():
             context.postpone(str(each), warning)
         return {}
+
+
+def move_from(context: StepContext, former: Collection[str], change: EndpointChange) -> None:
+    """Move all objects that name one of the ``former`` endpoints, for a plan that could not read them."""
+    found = _Search(context.kube, former, change)
+    for target, warning in found.warnings.items():
+        context.postpone(str(target), warning)
+    for target in found.objects:
+        context.say(f"{target}: setting the endpoint {change.new}")
+    _move(context, found, found.objects, found.workloads)
+
+
+def _move(context: StepContext, found: _Search, objects: Sequence[_Object], workloads: Sequence[_Object]) -> None:
+    for workload in found.outdated.intersection(workloads):
+        _mark(context, workload, ALL_PODS)
+    for target in objects:
+        if target not in workloads:
+            _update(context, target, found.move)
+    for workload in workloads:
+        if workload in objects:
+            _update(context, workload, lambda manifest: _hold_rollout(found.move(manifest)))
+        _restart(context, workload)
 
 
 def _update(context: StepContext, target: _Object, edit: Callable[[JsonObject], JsonObject] = dict) -> JsonObject:

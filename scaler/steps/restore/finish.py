@@ -15,7 +15,9 @@ from scaler.plan.quorum import tolerance
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.steps.restore import addresses, traffic
 from scaler.steps.restore.data import Paths, restore_of, run_script
+from scaler.steps.restore.nodes import REPAIRED, join_command, leave_cordoned
 from scaler.steps.workers.one_pod import start_pod
 
 if TYPE_CHECKING:
@@ -28,12 +30,13 @@ ENDPOINT_SECONDS = 30.0
 
 
 class VerifyRestore(FixedDescription, NoUndo):
-    """Ensure that the API server decrypts the restored Secrets, and that a kubelet starts a pod."""
+    """Ensure that the API server decrypts the restored Secrets, and that pods start and reach each other."""
 
-    title = "Read a Secret and start a pod"
+    title = "Read a Secret and run smoke tests"
     description = (
         "Read Secrets of the restored data, which verifies the encryption key.",
         "Wait for the API at its endpoint, start a pod on a worker or else on a master, and read its logs.",
+        "Send traffic from pods on that node and on each repaired node. Uncordon the repaired nodes that pass.",
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -45,13 +48,25 @@ class VerifyRestore(FixedDescription, NoUndo):
                 f"the restored Secrets cannot be read: {e.message}",
                 hint="give the API servers the --encryption-provider-config with the keys from the time of the data",
             ) from e
+        masters = [host.name for host in context.masters]
+        workers = [host.name for host in context.cluster.working()]
         if advice := _if_endpoint_is_down(context):
             context.postpone("api_endpoint", advice)
-        workers = [] if advice else [host.name for host in context.cluster.working()]
+            leave_cordoned(context, {name: "it has no API endpoint" for name in workers if name in context[REPAIRED]})
+            workers = []
+        traffic.wait_for_repaired(context)
+        # An unchanged node shows whether a failure is that of the whole cluster.
+        suspect = {*context[REPAIRED], *context.later}
+        workers = [name for name in workers if name not in suspect]
         # The namespace of a rebuilt master's smoke tests may still be terminating.
         own = replace(context, run=f"{context.run}-pod")
-        failure = start_pod(own, workers or [host.name for host in context.masters], "the restore")
-        return {hosts[0].name: failure} if failure else {}
+        node, failure = start_pod(own, workers or masters, "the restore")
+        if node and not advice:
+            failure = traffic.send_traffic(context, node)
+        if failure:
+            return {hosts[0].name: failure}
+        traffic.uncordon_repaired(context)
+        return {}
 
 
 def _if_endpoint_is_down(context: StepContext) -> str:
@@ -81,7 +96,10 @@ class FinishRestore(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Compare the Nodes with the inventory, then record the end of the restore on each member."""
         restore = restore_of(context)
-        for name, advice in (*_node_differences(context), *_member_differences(context)):
+        differences = [*_node_differences(context), *_member_differences(context)]
+        if context.plan.batches("renews-pod-addresses"):
+            differences += addresses.unrecorded_pods(context)
+        for name, advice in differences:
             context.postpone(name, advice)
 
         def finish(host: Host) -> None:
@@ -89,7 +107,7 @@ class FinishRestore(FixedDescription, NoUndo):
             old_data.update({host.name: found.paths} if found.paths else {})
 
         old_data = context.measures["old_data"] = dict[str, tuple[str, ...]]()
-        return failures_on([host for host in hosts if host.name in restore.members and restore.way != "start"], finish)
+        return failures_on([host for host in hosts if host.name in restore.members], finish)
 
 
 def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
@@ -101,9 +119,13 @@ def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
         yield host.name, f"it is a master, but the data has no Node for it: scaler add-master {host.name}"
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     for name, node in nodes.items():
+        if name in context.later:
+            continue
         if name not in listed:
             yield name, f"the data has its Node, but it is not in the cluster: scaler kubectl -- delete node {name}"
-        elif {RUN_ANNOTATION, LEAVING_ANNOTATION} & node.metadata.annotations.keys():
+        elif RUN_ANNOTATION in node.metadata.annotations:
+            yield name, f"the data has its Node cordoned by an unfinished join: {join_command(context, name)}"
+        elif LEAVING_ANNOTATION in node.metadata.annotations:
             yield name, f"the data has its Node cordoned by an unfinished run: scaler kubectl -- uncordon {name}"
 
 

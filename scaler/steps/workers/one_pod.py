@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import StepError
 from scaler.gateways import kube as api
@@ -29,14 +29,21 @@ _TRIED = 3
 _NO_IMAGE = {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull"}
 
 
-def start_pod(context: StepContext, names: Sequence[str], change: str) -> str:
-    """Run the pod on one of the nodes ``names``, or else on any node; return why it failed."""
+class PodTest(NamedTuple):
+    """The ``node`` on which the pod ran, or the ``failure``; both are empty if the cluster lets no pod run."""
+
+    node: str = ""
+    failure: str = ""
+
+
+def start_pod(context: StepContext, names: Sequence[str], change: str) -> PodTest:
+    """Run the pod on one of the nodes ``names``, or else on any node."""
     masters = {master.name for master in context.masters}
     preferred = sorted(names, key=masters.__contains__)[:_TRIED]
     nodes: list[Node] = []
 
     def faults() -> list[str]:
-        _approve_requests(context, names)
+        approve_requests(context, names)
         nodes[:] = api.nodes(context.kube, preferred) if preferred else []
         return _move_usable_first(context, nodes)
 
@@ -53,21 +60,22 @@ def start_pod(context: StepContext, names: Sequence[str], change: str) -> str:
         raise StepError(f"no node can run a pod: {'; '.join(why)}", hint="find the cause: scaler status")
     if not nodes:
         context.warn(f"no pod was started to verify {change}: no node is Ready")
-    return _run_pod(context, nodes[0].name, change) if nodes else ""
+    return _run_pod(context, nodes[0].name, change) if nodes else PodTest()
 
 
 def _move_usable_first(context: StepContext, nodes: list[Node]) -> list[str]:
     """Put a node that can run a pod at the head of ``nodes``; if there is none, return the reason for each."""
     faults = []
     for node in nodes:
-        if not (why := _why_unusable(context, node)):
+        if not (why := why_unusable(context, node)):
             nodes.sort(key=lambda other: other is not node)
             return []
         faults.append(f"node {node.name} {why}")
     return faults
 
 
-def _approve_requests(context: StepContext, names: Sequence[str]) -> None:
+def approve_requests(context: StepContext, names: Sequence[str]) -> None:
+    """Approve the valid certificate requests of the kubelets of ``names``."""
     requests = [each for each in api.csrs(context.kube) if each.pending]
     asking = {each.spec.username.removeprefix("system:node:") for each in requests}.intersection(names)
     if asking:
@@ -75,7 +83,8 @@ def _approve_requests(context: StepContext, names: Sequence[str]) -> None:
         context.kube.approve(each.request for each in waiting.values() if not each.refusal)
 
 
-def _why_unusable(context: StepContext, node: Node) -> str:
+def why_unusable(context: StepContext, node: Node) -> str:
+    """Return why ``node`` cannot run a test pod, as the rest of a sentence about it; empty if it can."""
     if not node.ready:
         return f"is not Ready: {node.why_not_ready}"
     error = catch_error(lambda: context.kube.within(PROBE_SECONDS).probe_kubelet(node.name))
@@ -84,8 +93,8 @@ def _why_unusable(context: StepContext, node: Node) -> str:
     return f"has a kubelet that does not answer: {kubelet_fault(error)}"
 
 
-def _run_pod(context: StepContext, node: str, change: str) -> str:
-    """Return why no pod gives its logs on ``node``; a policy or a missing image says nothing about the change."""
+def _run_pod(context: StepContext, node: str, change: str) -> PodTest:
+    """Read the logs of a pod on ``node``; a policy or a missing image says nothing about the change."""
     where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     logs = checks.choose_checks(["logs-answer"])
     verification = Verification(where, ClusterFeatures(), logs, image=context.verify_image, quick=True)
@@ -95,14 +104,16 @@ def _run_pod(context: StepContext, node: str, change: str) -> str:
         if result.failed and _lacks_image(where):
             context.warn(f"no pod was started to verify {change}: {node} cannot pull {context.verify_image}")
         elif result.failed:
-            return reasons(result)
+            return PodTest(failure=reasons(result))
         elif result.checks[0].outcome == "not run":
             context.warn(f"no pod was started to verify {change} on {node}: {result.checks[0].reason}")
+        else:
+            return PodTest(node)
     except RefusedError as e:
         context.warn(f"no pod was started to verify {change}: {e.message}")
     finally:
         clean_up(context)
-    return ""
+    return PodTest()
 
 
 def _lacks_image(where: ScratchNamespace) -> bool:

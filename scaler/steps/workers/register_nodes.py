@@ -185,14 +185,22 @@ def _all_marks(context: StepContext, host: Host) -> Marks:
 
 def _node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
     installer, settings = node_installer(context.plan), context.cluster.settings
-    spec: dict[str, Any] = {"unschedulable": not (tainted or _runs_operator(context.plan, settings))}
-    if cidrs := ",".join(_kept_cidrs(context.plan, host)) or installer.pod_cidrs.get(host.name):
-        spec |= {"podCIDR": cidrs.split(",")[0], "podCIDRs": cidrs.split(",")}
+    cidrs = _kept_cidrs(context.plan, host) or installer.pod_cidrs.get(host.name, "").replace(",", " ").split()
     marks = _all_marks(context, host)
     if host.name in context.plan.rejoins:
         marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})
     if tainted:
         marks |= Marks(taints=(startup_taint.TAINT,))
+    return joining_node(context, host, marks, cidrs, cordoned=not (tainted or _runs_operator(context.plan, settings)))
+
+
+def joining_node(
+    context: StepContext, host: Host, marks: Marks, cidrs: Sequence[str], *, cordoned: bool
+) -> dict[str, Any]:
+    """Return the Node of a host that joins in this run; without ``cidrs``, the controller manager allocates them."""
+    spec: dict[str, Any] = {"unschedulable": cordoned}
+    if cidrs:
+        spec |= {"podCIDR": cidrs[0], "podCIDRs": list(cidrs)}
     if marks.taints:
         spec["taints"] = [taint.model_dump(exclude_defaults=True) for taint in marks.taints]
     labels = {"kubernetes.io/hostname": host.name, **marks.labels}

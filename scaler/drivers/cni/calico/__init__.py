@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal
 from scaler import assets
 from scaler.drivers.cni import Cni, CniClients, Lacking, NetworkViolation, Plain, daemonset
 from scaler.drivers.cni import reflectors as cni_reflectors
-from scaler.drivers.cni.calico import endpoints, objects, peering, release, site
+from scaler.drivers.cni.calico import allocations, endpoints, objects, peering, release, site
 from scaler.drivers.cni.calico.objects import ApiDatastore, Calico, EtcdDatastore
 from scaler.drivers.cni.calico.selector import matches
 from scaler.errors import PreflightError
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from scaler.drivers.cni.calico.objects import Datastore, Felix, IpPool
+    from scaler.model.address_records import AddressRecords
     from scaler.model.etcd_list import EtcdList
     from scaler.model.facts import HostFacts
     from scaler.model.inventory import Cluster, Host
@@ -216,6 +217,14 @@ class CalicoDriver(Plain):
     def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
         """Write ``urls`` into calico-config."""
         clients.kube.retry_changed(lambda: endpoints.write(clients.kube, found, urls))
+
+    def address_records(self, clients: CniClients) -> AddressRecords | None:
+        """Return the allocations of Calico's own IPAM, unless they are in a separate etcd."""
+        environment = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET).environment
+        store = _store(clients, environment)
+        if store is None or _uses_pod_cidr(environment):
+            return None
+        return allocations.read(store)
 
 
 def _store(clients: CniClients, environment: Mapping[str, str]) -> Datastore | None:

@@ -20,6 +20,7 @@ GROUP = "crd.projectcalico.org"
 ADDRESS, CLUSTER_ID = "projectcalico.org/IPv4Address", "projectcalico.org/RouteReflectorClusterID"
 TUNNELS = {"ipip": "projectcalico.org/IPv4IPIPTunnelAddr", "vxlan": "projectcalico.org/IPv4VXLANTunnelAddr"}
 _PREFIX = "/calico/resources/v3/projectcalico.org/"
+_BLOCKS_PREFIX = "/calico/ipam/v2/assignment/"
 
 
 class IpPool(ApiObject):
@@ -110,6 +111,9 @@ class Datastore(Protocol):
     def members(self) -> tuple[CalicoNode, ...]:
         """Return the nodes as Calico knows them."""
 
+    def blocks(self) -> list[JsonObject]:
+        """Return the address blocks with their allocations."""
+
 
 class ApiDatastore:
     """Datastore kubernetes: kinds of the API, and annotations of the Nodes."""
@@ -132,6 +136,10 @@ class ApiDatastore:
             )
             for node in node_metadata(self._kube)
         )
+
+    def blocks(self) -> list[JsonObject]:
+        """Return the address blocks with their allocations."""
+        return [block["spec"] for block in self.list_objects("ipamblocks")]
 
 
 class EtcdDatastore:
@@ -158,6 +166,10 @@ class EtcdDatastore:
                 )
             )
         return tuple(found)
+
+    def blocks(self) -> list[JsonObject]:
+        """Return the address blocks with their allocations."""
+        return [json.loads(value) for value in self._etcd.read(_BLOCKS_PREFIX).values()]
 
 
 def spec_of(data: JsonObject) -> dict[str, Any]:

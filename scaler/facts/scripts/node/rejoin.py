@@ -10,7 +10,18 @@ import subprocess
 from ipaddress import ip_interface, ip_network
 from typing import Dict, List, Sequence
 
-from scaler.facts.scripts.common import SERVER, SYSTEM_PATH, Json, claims, link, output, read_text, small_text
+from scaler.facts.scripts.common import (
+    SERVER,
+    SYSTEM_PATH,
+    Json,
+    claims,
+    components,
+    link,
+    output,
+    processes,
+    read_text,
+    small_text,
+)
 
 # The kubelet's kubeconfig in each of scaler's profiles.
 KUBECONFIGS = ("/var/lib/kubelet/kubeconfig", "/var/lib/kubelet/kubelet.kubeconfig")
@@ -45,11 +56,37 @@ def sandboxes() -> Dict[int, List[str]]:
     return found
 
 
+def pod_uid(pid: int) -> str:
+    """Return the UID of the pod of a process; the cgroup driver systemd writes it with underscores."""
+    found = re.search(r"pod([0-9a-f_-]{32,36})", read_text("/proc/" + str(pid) + "/cgroup"))
+    return found.group(1).replace("_", "-") if found else ""
+
+
+def read_sandboxes() -> Json:
+    """Return the process, the pod and the addresses of each sandbox."""
+    found = []
+    for pid, own in sandboxes().items():
+        plain = [str(ip_interface(address).ip) for address in own]
+        found.append({"pid": pid, "pod_uid": pod_uid(pid), "addresses": plain})
+    return {"sandboxes": found}
+
+
+def terminate_sandboxes(pods: Dict[str, int]) -> Json:
+    """Terminate the sandbox process of each pod, unless its PID has been reused."""
+    for uid, pid in pods.items():
+        if pod_uid(pid) == uid:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+    return {}
+
+
 def read() -> Json:
     """Return the claim of the node's receipt, the kubelet's API endpoint, and the pod CIDRs in files and in use."""
     on_bridges = [str(ip_interface(each).network) for own in bridges().values() for each in own]
     servers = [server for path in KUBECONFIGS for server in SERVER.findall(small_text(path))]
+    kubelet = components(processes(["kubelet"])).get("kubelet")
     return {
+        "kubelet_unit": (kubelet.unit() or "kubelet.service") if kubelet else "",
         "claim": claims().get("worker", {}),
         "server": servers[0] if servers else "",
         "configured": re.findall(r'"subnet"\s*:\s*"([0-9a-fA-F.:]+/\d+)"', cni_configuration()),

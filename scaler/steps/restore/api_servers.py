@@ -1,0 +1,41 @@
+"""Start the API servers before the controllers, which must not act on data that contradicts the hosts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.steps import units
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.control_plane.api_servers import must_be_ready
+from scaler.steps.control_plane.place_files import APISERVER
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+
+def start_api_server(context: StepContext, host: Host) -> None:
+    """Start the API server unless it runs, and wait until it is ready."""
+    try:
+        units.start(context, host, APISERVER)
+    except StepError as e:
+        raise StepError(e.message + units.log_excerpt(context, host, APISERVER)) from e
+    must_be_ready(context, host)
+
+
+class StartApiServers(FixedDescription, NoUndo):
+    """Ensure that the API servers are ready."""
+
+    title = "Start the API servers"
+    description = ("Start each API server, and wait until it is ready.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Start all API servers at once."""
+        context.masters[:] = hosts
+        return failures_on(hosts, lambda host: start_api_server(context, host))
+
+
+START_API_SERVERS = StartApiServers()
