@@ -251,6 +251,14 @@ class EtcdListMismatch(AliasedValue):
     has_healthy_member: bool = Field(validation_alias="works", serialization_alias="works")
 
 
+class Behind(Value):
+    """The ``nodes`` that an upgrade has not reached, with the reason; the reason for CoreDNS; and the next step."""
+
+    nodes: dict[str, str]
+    dns: str
+    next: str
+
+
 class ReturnedHost(Value):
     """A host that a restore has fenced, and the ``components`` of the old control plane that run there again."""
 
@@ -305,6 +313,7 @@ class Status(AliasedValue):
     installer: InstallerMismatch | None = None
     cni_etcd_list: EtcdListMismatch | None = Field(default=None, exclude_if=lambda value: value is None)
     returned: tuple[ReturnedHost, ...] = Field(default=(), exclude_if=lambda hosts: not hosts)
+    behind: Behind | None = None
     missing_nodes: tuple[str, ...] = ()
     foreign_nodes: tuple[str, ...] = ()
     runs: tuple[RunSnapshot, ...] = ()

@@ -188,7 +188,7 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
     if len(by_version) > 1:
         yield Problem(
             message=f"masters run different versions: {', '.join(f'{n} {v}' for v, n in by_version.items())}",
-            next="finish the upgrade",
+            next=status.behind.next if status.behind else "finish the upgrade",
             warning=True,
         )
 
@@ -284,14 +284,20 @@ def _nodes(status: Status) -> Iterator[Problem]:
                 warning=True,
             )
         yield from _requests(node)
-        if node.version and status.version and not versions.kubelet_may_join(node.version, status.version):
-            yield Problem(
-                node=node.name,
-                kind="version",
-                reason=node.version,
-                message=f"node {node.name}: kubelet {node.version} is not supported with API server {status.version}",
-                next="install a kubelet of the API server's version, or up to 2 minor versions older (3 from 1.28 on)",
-            )
+        yield from _node_version(status, node)
+
+
+def _node_version(status: Status, node: NodeSnapshot) -> Iterator[Problem]:
+    reason = ""
+    advice = "install a kubelet of the API server's version, or up to 2 minor versions older (3 from 1.28 on)"
+    if status.behind and node.name in status.behind.nodes:
+        reason, advice = status.behind.nodes[node.name], status.behind.next
+    if node.version and status.version and not versions.kubelet_may_join(node.version, status.version):
+        message = f"node {node.name}: kubelet {node.version} is not supported with API server {status.version}"
+        yield Problem(node=node.name, kind="version", reason=node.version, message=message, next=advice)
+    elif reason:
+        message = f"node {node.name} is behind: {reason}"
+        yield Problem(node=node.name, kind="behind", reason=reason, message=message, next=advice, warning=True)
 
 
 def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
@@ -425,6 +431,8 @@ def _if_cordoned(status: Status, node: NodeSnapshot) -> str:
 
 
 def _services(status: Status) -> Iterator[Problem]:
+    if status.behind and status.behind.dns:
+        yield Problem(message=f"CoreDNS is behind: {status.behind.dns}", next=status.behind.next, warning=True)
     for risk in (status.dns_on_one_node, status.missing_masquerade):
         if risk:
             yield Problem(message=risk.message, next=risk.next, warning=True)

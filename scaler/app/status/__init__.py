@@ -15,7 +15,7 @@ from scaler.app.leaving_hosts import is_silent
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
-from scaler.app.status import installer, masquerade, pools
+from scaler.app.status import installer, masquerade, pools, versions
 from scaler.app.status.hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -87,6 +87,7 @@ def collect(session: Session) -> Status:
         "api_clients": tuple(clients),
         "installer": mismatch,
         "power": power,
+        "behind": versions.find_behind(cluster, status, api.system if isinstance(api.system, list) else ()),
         "returned": returned,
         "missing_masquerade": masquerade.find_missing(cluster.settings, running),
     }
