@@ -41,6 +41,18 @@ def add_to_maintenance(session: Session, state: ClusterState, plan: Plan) -> Pla
     return dns.after_drains(plan, evicts_on=accepting)
 
 
+def add_to_upgrade(session: Session, state: ClusterState, plan: Plan) -> Plan:
+    """Like ``add_to_maintenance``. Pods with a new image avoid the old ones, so they may all start on one node too."""
+    plan = add_to_maintenance(session, state, plan)
+    if plan.dns_nodes or not (plan.upgrade and plan.upgrade.dns):
+        return plan
+    placement = _read(session)
+    if placement is None or not _may_spread(session, placement):
+        return plan
+    accepting = {*placement.nodes, *placement.free_nodes(state.nodes)}
+    return dns.after_upgrade(plan, evicts_on=accepting) if len(accepting) > 1 else plan
+
+
 def _installed_dns(session: Session) -> bool:
     return bool(session.cluster.settings.coredns_image) and not session.cluster.settings.adopted
 

@@ -131,12 +131,16 @@ def resume(
         from scaler.app.runs import resume as use_case
         from scaler.app.session import Session
         from scaler.cli.output import outcome, pool_outcome
+        from scaler.cli.upgrade import recover_api
         from scaler.cloud import resume as cloud_runs
         from scaler.plan.plan import Plan
 
         def act(session: Session | CloudSession, all_runs: Sequence[history.Run]) -> None:
             old = use_case.find_resumable(all_runs, run)
             report.say(f"run {old.name}: {old.change} {' '.join(old.hosts)}, {old.status}")
+            is_upgrade = isinstance(old.plan, Plan) and old.plan.upgrade
+            if is_upgrade and isinstance(session, Session) and not recover_api(report, session):
+                return
             wanted = (
                 use_case.plan_resume(session, old, all_runs, progress=report.say)
                 if isinstance(session, Session)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -24,8 +24,12 @@ from scaler.cli.options import (
     drain_of,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_hosts
+from scaler.cli.run_change import carry_out, change_of
 from scaler.errors import InputError
+
+if TYPE_CHECKING:
+    from scaler.app.session import Session
+    from scaler.cli.output.report import Report
 
 _EXAMPLES = f"""Examples:
 
@@ -58,7 +62,7 @@ def upgrade(
     others: Annotated[
         list[str] | None,
         typer.Option(
-            "--with", metavar="COMPONENT=VERSION", help="Also upgrade etcd, containerd or runc, like etcd=3.7."
+            "--with", metavar="COMPONENT=VERSION", help="Also upgrade etcd, containerd, runc or coredns, like etcd=3.7."
         ),
     ] = None,
     control_plane_only: Annotated[bool, typer.Option("--control-plane-only", help="Upgrade no worker.")] = False,
@@ -88,7 +92,7 @@ def upgrade(
     components, one worker, and the other workers in batches. The first failure stops the rest, and that host gets its
     previous files back. The same command continues.
 
-    The CNI and other add-ons are not upgraded.
+    CoreDNS is upgraded if scaler installed it. The CNI and other add-ons are not.
 
     Exit code 0: all are upgraded. 2: some are. 4: the version, a host or a pod fails a check. 5: an API server or etcd
     member is down. 9: a step failed before any host was finished.
@@ -97,23 +101,50 @@ def upgrade(
         from scaler.app.session import read_any
         from scaler.app.upgrade import checks, planning
         from scaler.model.component_versions import parse_requested
-        from scaler.plan.upgrade_versions import parse_request
+        from scaler.plan.upgrade_versions import parse_dns_request, parse_request
 
         report.allow_untested = allow_untested
         if pool and control_plane_only:
             raise InputError("--pool and --control-plane-only exclude each other", hint="leave one of them out")
+        requested = parse_requested(others or ())
         request = planning.UpgradeRequest(
-            parse_request(to, parse_requested(others or ())),
+            parse_request(to, requested),
             drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending),
             max_unavailable,
             pool or None,
             () if control_plane_only else None,
             skip_unhealthy,
             allow_removed_apis,
+            parse_dns_request(requested),
         )
         checks.must_be_own(read_any(cluster))
-        doing = f"upgrade --to {to}"
-        change_hosts(report, cluster, doing, lambda session: planning.prepare(session, request, progress=report.say))
+
+        def act(session: Session) -> None:
+            if recover_api(report, session):
+                carry_out(report, session, planning.prepare(session, request, progress=report.say))
+
+        change_of(report).on_hosts(cluster, f"upgrade --to {to}", act)
+
+
+def recover_api(report: Report, session: Session) -> bool:
+    """Bring the API back if an interrupted upgrade has left it down; return whether the upgrade can be planned now.
+
+    If it cannot, the recovery is reported as the command's result.
+    """
+    from scaler.app.upgrade import recovery
+    from scaler.cli.output import outcome
+
+    plan = recovery.prepare(session, progress=report.say)
+    if plan is None:
+        return True
+    run = change_of(report).perform(session, plan)
+    if run is None or run.failed:
+        report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
+        return False
+    for warning in run.warnings:
+        report.warn(warning)
+    session.begin_planning()
+    return True
 
 
 def register(app: typer.Typer) -> None:

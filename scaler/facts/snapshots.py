@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from pydantic import ConfigDict
+from pydantic import ConfigDict, Field
 
 from scaler.errors import InputError, IntegrityError
 from scaler.facts.scripts.etcd.database import summarize
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 # A database is whole sectors; a snapshot has the SHA-256 of its database after it.
 _SECTOR, _DIGEST_BYTES, _BLOCK = 512, 32, 1 << 20
+# One upgrade can pass two points of no return: that of etcd, and that of Kubernetes.
+_WAYS_BACK = 2
 
 
 class SnapshotRecord(Value):
@@ -36,6 +38,8 @@ class SnapshotRecord(Value):
     etcd_version: str
     taken: datetime
     sha256: str
+    # The minors of Kubernetes and etcd, if an upgrade took the snapshot before it left one of them.
+    before_upgrade_from: str = Field(default="", exclude_if=lambda minors: not minors)
 
 
 class Snapshot(NamedTuple):
@@ -108,11 +112,28 @@ def _ends_with_digest(path: Path) -> bool:
 def rotate(paths: Iterable[Path], newest: Path, keep: int) -> tuple[list[Path], list[Path]]:
     """Delete all but ``keep`` of the snapshots with the same data as ``newest``; their names begin with their time.
 
-    Returns the deleted snapshots, and those that are kept because etcd has been emptied or replaced since.
+    Returns the deleted snapshots, and those that are kept because etcd has been emptied or replaced since. The
+    snapshots that lead back from the last upgrades stay too.
     """
     uid, others = uid_in(newest), {path: uid_in(path) for path in sorted(paths) if path != newest}
-    old = [*(path for path in others if others[path] == uid), newest][:-keep]
+    own = [*(path for path in others if others[path] == uid), newest]
+    ways_back = _ways_back(own)
+    old = [path for path in own[:-keep] if path not in ways_back]
     for path in old:
         path.unlink()
         record_path(path).unlink(missing_ok=True)
     return old, [path for path in others if others[path] not in {uid, ""}]
+
+
+def _ways_back(paths: Iterable[Path]) -> set[Path]:
+    """Return those of ``paths``, which are in the order of their times, that lead back to the previous minors."""
+    attempts: dict[str, list[Path]] = {}
+    for path in paths:
+        record = read_record(path)
+        if record and (minors := record.before_upgrade_from):
+            attempts[minors] = [*attempts.pop(minors, []), path]
+    kept = set()
+    for taken in list(attempts.values())[-_WAYS_BACK:]:
+        # The last has the most data, but only the first certainly has no write of a new API server.
+        kept |= {taken[0], taken[-1]}
+    return kept

@@ -10,12 +10,13 @@ from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.ssh import host_script
 from scaler.model import profiles, versions
 from scaler.model.base import Value
+from scaler.model.inventory import EtcdClient
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
 
 
 class HostComponents(Value):
@@ -32,6 +33,8 @@ class HostComponents(Value):
     unfinished: tuple[str, ...]
     edited: tuple[str, ...]
     free: dict[str, int]
+    # The version of the etcd that an unfinished upgrade has kept.
+    previous_etcd: str = ""
 
     def has(self, component: str) -> bool:
         """Return whether the host has a unit for ``component``; runc belongs to containerd's."""
@@ -49,3 +52,16 @@ def read(ssh: Ssh, host: Host, files: Mapping[str, Sequence[str]], bin_dir: str)
     request = {"files": files, "places": [bin_dir, str(PurePosixPath(CACHE).parent)], "profile": profiles.OF_HOST}
     failed = "its components could not be read"
     return host_script.read(ssh, host, "upgrade.installed.read", request, HostComponents, failed=failed)
+
+
+class _ClusterVersions(Value):
+    versions: list[str]
+
+
+def etcd_cluster_version(ssh: Ssh, host: Host, urls: Sequence[str], settings: Settings) -> str:
+    """Return the highest version of the cluster that the members at ``urls`` report to ``host``; empty if none does."""
+    client = settings.etcd_client or EtcdClient()
+    request = {"urls": urls, "files": {"ca_file": client.ca, "certificate": client.certificate, "key": client.key}}
+    failed = "the version of the etcd cluster could not be read"
+    found = host_script.read(ssh, host, "upgrade.cluster_version.read", request, _ClusterVersions, failed=failed)
+    return max(found.versions, key=versions.parts, default="")

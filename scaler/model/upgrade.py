@@ -48,6 +48,13 @@ class HostUpgrade(Value):
         return tuple(name for name in self.components if name in components)
 
 
+class DnsUpgrade(Value):
+    """The ``image`` that CoreDNS gets, and the one that it had ``before``."""
+
+    before: str
+    image: str
+
+
 class Upgrade(Value):
     """The ``versions`` after an upgrade, and the oldest ones ``before`` it; the manifest lacks ``digests``."""
 
@@ -56,6 +63,9 @@ class Upgrade(Value):
     max_unavailable: int = Field(default=1, ge=1)
     hosts: dict[NodeName, HostUpgrade] = Field(default={})
     digests: dict[str, str] = Field(default={})
+    dns: DnsUpgrade | None = Field(default=None, exclude_if=lambda value: value is None)
+    # The version of --with coredns.
+    requested_dns: str = Field(default="", pattern=r"^[0-9.]*$", exclude_if=lambda version: not version)
 
     def on(self, name: str) -> HostUpgrade:
         """Return what changes on the host called ``name``."""

@@ -99,6 +99,7 @@ class VersionTable(Value):
     etcd_default: dict[str, str]
     etcd_min: dict[str, str]
     etcd_upgrades_from: dict[str, str]
+    containerd_upgrades_to: dict[str, tuple[str, ...]]
     coredns_image: dict[str, str]
     skew: dict[str, int]
 

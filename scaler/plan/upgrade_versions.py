@@ -16,13 +16,15 @@ if TYPE_CHECKING:
     from scaler.model.upgrade import Project
 
 _OTHERS: tuple[Project, ...] = ("etcd", "containerd", "runc")
+_DNS = "coredns"
 _UNCHANGED = "; nothing was changed"
 
 
 def parse_request(to: str, others: Mapping[str, str]) -> dict[Project, str]:
     """Return the version or release that ``--to`` and ``--with`` give for each project; raises InputError."""
-    if unknown := sorted(others.keys() - set(_OTHERS)):
-        raise InputError(f"--with {unknown[0]}: scaler does not upgrade it", hint=f"use one of {', '.join(_OTHERS)}")
+    if unknown := sorted(others.keys() - {*_OTHERS, _DNS}):
+        hint = f"use one of {', '.join(_OTHERS)}, {_DNS}"
+        raise InputError(f"--with {unknown[0]}: scaler does not upgrade it", hint=hint)
     requested: dict[Project, str] = {"kubernetes": to, **{name: others[name] for name in _OTHERS if name in others}}
     for project, text in requested.items():
         if not re.fullmatch(r"[vV]?(0|[1-9][0-9]{0,3})(\.(0|[1-9][0-9]{0,3})){1,2}", text):
@@ -36,6 +38,14 @@ def parse_request(to: str, others: Mapping[str, str]) -> dict[Project, str]:
             hint="choose one of these, or upgrade scaler first",
         )
     return {project: text.lstrip("vV") for project, text in requested.items()}
+
+
+def parse_dns_request(others: Mapping[str, str]) -> str:
+    """Return the version that ``--with`` gives for CoreDNS, or an empty text; raises InputError."""
+    text = others.get(_DNS, "")
+    if text and not re.fullmatch(r"v?[0-9]{1,9}(\.[0-9]{1,9}){0,2}", text):
+        raise InputError(f"--with {_DNS}={text}: not a version", hint="write the whole tag of its image, like 1.14.6")
+    return text.removeprefix("v")
 
 
 class Patches:
@@ -78,7 +88,8 @@ def choose(
     least = newest_row(facts().etcd_min, kubernetes) or ""
     chosen: dict[Project, str] = {"kubernetes": kubernetes}
     chosen["etcd"] = given.get("etcd") or _at_least("etcd", etcd, least, versions.next_minor(etcd), patches)
-    _must_allow_etcd(found["etcd"], chosen["etcd"], min(found["kubernetes"], key=parts, default=kubernetes))
+    present = min(found["kubernetes"], key=parts, default=kubernetes)
+    _must_allow_etcd(found["etcd"], chosen["etcd"], present)
     if settings.runtime_source != "store":
         if given.keys() & {"containerd", "runc"}:
             raise InputError(
@@ -87,13 +98,38 @@ def choose(
             )
         return chosen
     containerd, runc = settings.containerd_version or "", settings.runc_version or ""
-    beside = (newest_row(component_versions.table().beside, kubernetes) or {})["containerd"]
-    least = versions.containerd_tested(kubernetes, containerd) or ""
-    chosen["containerd"] = given.get("containerd") or _at_least("containerd", containerd, least, beside, patches)
+    serving = max(found["kubernetes"], key=parts, default=kubernetes)
+    chosen["containerd"] = given.get("containerd") or _tested_containerd(containerd, serving, kubernetes, patches)
     chosen["runc"] = given.get("runc") or runc
     _must_not_be_older("containerd", [containerd], chosen["containerd"])
     _must_not_be_older("runc", [runc], chosen["runc"])
     return chosen
+
+
+def containerd_successors(version: str) -> list[str]:
+    """Return the releases to which containerd supports an upgrade from ``version``, in order, its own included."""
+    others = facts().containerd_upgrades_to.get(release(version), ())
+    return [release(version), versions.next_minor(version), *others]
+
+
+def _tested_containerd(present: str, kubernetes: str, new_kubernetes: str, patches: Patches) -> str:
+    """Return the nearest containerd that upstream tests with ``new_kubernetes``; refuse to skip a release for it."""
+    least = versions.containerd_tested(new_kubernetes, present) or ""
+    if parts(present) >= parts(least):
+        return present
+    successors = containerd_successors(present)
+    for successor in successors:
+        tested = versions.containerd_tested(new_kubernetes, successor) or ""
+        if patch := patches.newest("containerd", successor, tested):
+            return patch
+    # A very old containerd has no successor that scaler can install.
+    known = [successor for successor in successors[1:] if patches.newest("containerd", successor)]
+    first = known[0] if known else release(component_versions.table().newest["containerd"][-1])
+    raise PreflightError(
+        f"Kubernetes {release(new_kubernetes)} is tested with containerd {least} or newer, "
+        f"which containerd {present} cannot reach in one upgrade",
+        hint=f"first run: scaler upgrade --to {kubernetes} --with containerd={first}{_UNCHANGED}",
+    )
 
 
 def _at_least(project: Project, present: str, least: str, other_release: str, patches: Patches) -> str:

@@ -12,7 +12,7 @@ from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
-from scaler.model.upgrade import COMPONENTS, NODE, HostUpgrade, Upgrade
+from scaler.model.upgrade import COMPONENTS, NODE, DnsUpgrade, HostUpgrade, Upgrade
 from scaler.plan.drain.forecast import Forecast
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
@@ -109,10 +109,11 @@ def _hosts(names: str) -> tuple[Host, ...]:
 
 def _upgrade(before: Cluster) -> Plan:
     hosts = {"m1": HostUpgrade(components=COMPONENTS), "w1": HostUpgrade(components=NODE)}
-    change = Upgrade(versions={"kubernetes": "1.37.4", "etcd": "3.7.5"}, hosts=hosts)
+    dns = DnsUpgrade(before="coredns:1.14.2", image="coredns:1.14.6")
+    change = Upgrade(versions={"kubernetes": "1.37.4", "etcd": "3.7.5"}, hosts=hosts, dns=dns)
     states = upgrade.UpgradeStates(drained=hosts, begun=())
     nodes = (spec for name in hosts for spec in upgrade.node_steps(before, change, [name], states))
-    steps = (*upgrade.control_plane_steps(before, change, snapshot=True), *nodes)
+    steps = (*upgrade.control_plane_steps(before, change, snapshot=True), *upgrade.dns_steps(change, ["m1"]), *nodes)
     return Plan(change=upgrade.CHANGE, cluster="prod", hosts=_hosts("m1 w1"), steps=steps, adds_to="", upgrade=change)
 
 

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from scaler.errors import ScalerError
 from scaler.gateways.local.store import read_manifest
+from scaler.gateways.parallel import catch_error
 from scaler.gateways.ssh import SshResult
 from scaler.install import component_files
 from scaler.model.component_versions import VARIABLES
@@ -53,7 +55,7 @@ class UpgradingCluster(WholeCluster):
     """``log`` has each restart as HOST COMPONENT VERSION, and ``harm`` each one that was out of order.
 
     ``crashes`` are restarts, in the same form, after which the component does not run. ``acted`` are called after each
-    change of a host.
+    change of a host. ``timeouts`` are restarts that succeed, and report an error.
     """
 
     def __init__(self, directory: Path, *, versions: dict[str, str] | None = None, **shape: Any) -> None:
@@ -67,6 +69,9 @@ class UpgradingCluster(WholeCluster):
         self.log: list[str] = []
         self.harm: list[str] = []
         self.crashes: set[str] = set()
+        self.timeouts: set[str] = set()
+        # The version of the etcd cluster; no member starts with an older minor.
+        self.etcd_minor = minor(versions["etcd"])
         self.acted: list[Callable[[], None]] = []
         self.software = {name: self._installed(name, versions) for name in self._names()}
         paths = {
@@ -112,6 +117,8 @@ class UpgradingCluster(WholeCluster):
         if not hasattr(self, "variables"):
             return cluster
         versions = {VARIABLES[project]: version for project, version in self.inventory_versions().items()}
+        if image := yaml.safe_load(self.variables.read_text()).get("coredns_image"):
+            versions["coredns_image"] = image
         return cluster.model_copy(update={"settings": cluster.settings.model_copy(update=versions)})
 
     def _installed(self, name: str, versions: dict[str, str]) -> Software:
@@ -129,6 +136,8 @@ class UpgradingCluster(WholeCluster):
                 node["status"]["nodeInfo"]["kubeletVersion"] = f"v{own.running['kubelet']}"
             if own.running.get("etcd") and (member := self.etcd.at(f"https://{self.host(name).address}:2380")):
                 member.version = own.running["etcd"]
+        members = [minor(own.running["etcd"]) for own in self.software.values() if "etcd" in own.running]
+        self.etcd_minor = max(self.etcd_minor, min(members, default=()))
         self.kube.kubernetes = min(v for own in self.running("kube-apiserver").values() for v in own) or "1.26.0"
 
     def _done(self) -> None:
@@ -159,6 +168,7 @@ class UpgradingCluster(WholeCluster):
         scripts: dict[str, Any] = {
             "components.read": self._set_up,
             "upgrade.installed.read": self._inspect_software,
+            "upgrade.cluster_version.read": self._cluster_version,
             "upgrade.previous.keep": self._keep,
             "upgrade.previous.restore": self._restore,
             "upgrade.previous.forget": self._forget,
@@ -189,9 +199,20 @@ class UpgradingCluster(WholeCluster):
             "profile": "cis",
             "foreign": sorted(own.foreign & files.keys()),
             "unfinished": sorted(own.previous.keys() & files.keys()),
+            "previous_etcd": own.previous.get("etcd", ("",))[0],
             "edited": sorted(own.edited),
             "free": dict.fromkeys(places, own.free),
         }
+
+    def _cluster_version(self, host: str, urls: list[str], files: dict[str, str]) -> dict[str, list[str]]:
+        del host, files
+        running = [name for name, versions in self.running("etcd").items() if any(versions)]
+        answering = {f"https://{self.host(name).address}:2379" for name in running}
+        return {"versions": ["{}.{}.0".format(*self.etcd_minor) for url in urls if url in answering]}
+
+    def stop_member(self, name: str) -> None:
+        self.software[name].running["etcd"] = ""
+        self._stop(self.machines[name], ETCD)
 
     def _keep(self, host: str, files: dict[str, list[str]], versions: dict[str, str]) -> None:
         del versions
@@ -217,7 +238,7 @@ class UpgradingCluster(WholeCluster):
         self.log.append(entry := f"{host} {name} {version}")
         servers = {minor(v) for each in self.running("kube-apiserver").values() for v in each if v}
         pods = [pod for pod in self.kube.of("Pod").values() if pod["spec"].get("nodeName") == host]
-        leader = self.etcd.inspect().leader
+        leader = None if isinstance(state := catch_error(self.etcd.inspect), ScalerError) else state.leader
         harms = {
             "is newer than an API server": project_of(name) == "kubernetes"
             and unit != APISERVER
@@ -226,7 +247,7 @@ class UpgradingCluster(WholeCluster):
             "led etcd": unit == ETCD and len(others) > 1 and leader is not None and leader.name == host,
         }
         self.harm += [f"{entry} {harm}" for harm, done in harms.items() if done]
-        raised = unit == ETCD and all(minor(v) > minor(version) for each in others.values() for v in each)
+        raised = unit == ETCD and minor(version) < self.etcd_minor
         starts = entry not in self.crashes and not raised
         own.running[name] = version if starts else ""
         if unit in {ETCD, APISERVER}:
@@ -237,4 +258,6 @@ class UpgradingCluster(WholeCluster):
             self._endpoints()
         self.sick = self.sick - {(host, unit)} if starts else self.sick | {(host, unit)}
         self._report()
+        if entry in self.timeouts:
+            return {"error": f"Job for {unit} failed because a timeout was exceeded"}
         return {"error": "" if starts or unit not in {ETCD, APISERVER} else f"Job for {unit} failed"}

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.gateways.local.store import cache_dir
-from scaler.lab import lab
+from scaler.lab import images, lab
 from scaler.lab.components import store
 from scaler.lab.components.versions import choose, table
 from scaler.model.versions import parts, release
@@ -54,6 +54,10 @@ def versions(cluster: Cluster, host: str, *names: str) -> set[str]:
     return set(cluster.hosts[host].exec(["sh", "-c", script, "sh", *names]).out.split())
 
 
+def older_patch(version: str) -> str:
+    return f"{release(version)}.{parts(version)[2] - 1:0{len(version.rpartition('.')[2])}}"
+
+
 def assert_finished(cluster: Cluster, version: str = NEWEST) -> None:
     nodes = cluster.nodes()
     assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in nodes.values()} == {f"v{version}"}
@@ -67,7 +71,7 @@ def assert_finished(cluster: Cluster, version: str = NEWEST) -> None:
 def test_components_with_an_older_patch_are_upgraded_while_pods_keep_running(cluster: Cluster) -> None:
     cluster.have_workers("n1")
     version = cluster.kubernetes
-    older = f"{release(version)}.{parts(version)[2] - 1:0{len(version.rpartition('.')[2])}}"
+    older = older_patch(version)
     pods = cluster.kubectl("-n", "kube-system", "get", "pods", "-o", "name")
     for host, name in (("m1", "kube-scheduler"), ("n1", "kubelet")):
         cluster.hosts[host].exec(["python3", "-c", RELABEL, name, version, older])
@@ -85,12 +89,12 @@ def test_components_with_an_older_patch_are_upgraded_while_pods_keep_running(clu
 
 
 @contextmanager
-def old_hosts(state: Path, *up: str) -> Iterator[Cluster]:
-    """Create hosts for the previous minor, whose manifest has the newest binaries too."""
+def old_hosts(state: Path, *up: str, kubernetes: str = PREVIOUS) -> Iterator[Cluster]:
+    """Create hosts for older versions, whose manifest has the newest binaries too."""
     lab.down(NAME)
     store.fill(cache_dir() / "store", TARGET, progress=print)
     try:
-        yield create_hosts(NAME, state, "--kubernetes", PREVIOUS, *up)
+        yield create_hosts(NAME, state, "--kubernetes", kubernetes, *up)
     finally:
         lab.down(NAME)
 
@@ -170,3 +174,60 @@ def test_a_kubelet_that_does_not_start_is_rolled_back_on_a_cluster_with_calico(t
         }
         assert cluster.change("remove-node", "n1")[0] == 0
         assert n1.exec(["sh", "-c", "ls /usr/local/bin /var/lib/scaler 2> /dev/null | grep kube || true"]).out == ""
+
+
+def assert_continues_without_api(cluster: Cluster, unit: str, step: str, old: str, *command: str) -> None:
+    """Kill an upgrade while ``unit`` on the only master starts only in its ``old`` version; then continue."""
+    master, drop_in = cluster.hosts["m1"], f"/etc/systemd/system/{unit}.service.d/only-old.conf"
+    master.exec(
+        ["install", "-D", "/dev/stdin", drop_in], stdin=ONLY_OLD.replace("kubelet", unit).replace(PREVIOUS, old)
+    )
+    master.exec(["systemctl", "daemon-reload"])
+    kill_at(cluster, (step, "m1"), *command)
+    # The kill may have come before the restart.
+    master.exec(["sh", "-c", f"systemctl kill --signal=KILL {unit}; systemctl restart --no-block {unit}"])
+    code, result = cluster.change(*command, "--plan")
+    assert (code, result["data"]["plan"]["change"]) == (0, "recover-upgrade"), result
+
+    code, result = cluster.change("runs", "resume")
+    assert (code, result["data"]["failed"]) == (9, {"m1": naming("runs its previous")}), result
+    assert (versions(cluster, "m1", unit), "m1" in cluster.nodes()) == ({old}, True)
+    master.exec(["sh", "-c", f"rm {drop_in}; systemctl daemon-reload"])
+    code, result = cluster.change(*command)
+    assert code == 0, result
+
+
+def assert_dns_is_upgraded_once_its_image_exists(cluster: Cluster) -> None:
+    command = ("upgrade", "--to", NEWEST, "--with", "coredns=2")
+    image = images.COREDNS_TAG.replace(":1", ":2")
+    read_spec = ("-n", "kube-system", "get", "deployment", "coredns", "-o", "jsonpath={.spec}")
+    read_pods = ("-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-dns", "-o", "name")
+    spec, pods = cluster.kubectl(*read_spec), set(cluster.kubectl(*read_pods).split())
+    code, result = cluster.change(*command)
+    assert (code, result["data"]["failed"]) == (9, {"m1": naming(image, "--with coredns=1")}), result
+    assert cluster.kubectl(*read_spec) == spec
+    assert pods & set(cluster.kubectl(*read_pods).split())
+
+    for name in cluster.nodes():
+        cluster.hosts[name].exec(["ctr", "-n", "k8s.io", "images", "tag", images.COREDNS_TAG, image])
+    code, result = cluster.change(*command)
+    assert code == 0, result
+    assert cluster.kubectl(*read_spec) == spec.replace(images.COREDNS_TAG, image)
+    assert f"coredns_image: {image}" in cluster.variables.read_text()
+
+
+@pytest.mark.long
+def test_a_single_master_keeps_its_way_back_for_etcd_the_api_server_and_coredns(tmp_path: Path) -> None:
+    old_etcd, older = table().newest["etcd"][1], older_patch(NEWEST)
+    with old_hosts(tmp_path, "--with", f"etcd={old_etcd}", "--workers", "2", kubernetes=NEWEST) as cluster:
+        for argv in (["init"], ["add-node", "n1"]):
+            code, result = cluster.change(*argv)
+            assert code == 0, result
+        command = ("upgrade", "--to", NEWEST, "--with", f"etcd={TARGET['etcd']}")
+        assert_continues_without_api(cluster, "etcd", "member_upgraded", old_etcd, *command)
+        cluster.hosts["m1"].exec(["python3", "-c", RELABEL, "kube-apiserver", NEWEST, older])
+        assert cluster.scaler("status", "--wait", "3m", "--cluster", NAME).status == 0
+        assert_continues_without_api(cluster, "kube-apiserver", "apiserver_upgraded", older, *command)
+        assert_dns_is_upgraded_once_its_image_exists(cluster)
+        assert_finished(cluster)
+        assert_cluster_works(cluster)

@@ -77,6 +77,12 @@ def found_versions(found: Mapping[str, HostComponents], *components: str) -> lis
     return [version for each in found.values() for name in components for version in each.versions_of(name)]
 
 
+def etcd_before(found: Mapping[str, HostComponents], oldest: str) -> str:
+    """Return the ``oldest`` version of the members, or an older one that an interrupted upgrade has kept."""
+    kept = [installed.previous_etcd.lstrip("v") for installed in found.values() if installed.previous_etcd]
+    return min([oldest, *kept], key=versions.parts)
+
+
 def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_apis: bool) -> Iterator[str]:
     """Yield the warnings for the restarts of etcd and the API servers; raises an error if they cannot begin."""
     cluster, members, masters = session.cluster, upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)

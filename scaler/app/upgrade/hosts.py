@@ -1,7 +1,8 @@
 """Decide what an upgrade changes on one host, and check the result with the rules of ``scaler lint``.
 
-A unit or configuration file is written again only if scaler's template differs between the two versions, or if the new
-version refuses the present file. All other files stay as they are, whatever the inventory has by now.
+A unit or configuration file is written again only if scaler's template differs between the two versions, if the new
+version refuses the present file, or if a new minor would get a feature gate that the inventory no longer has. All other
+files stay as they are, whatever the inventory has by now.
 """
 
 from __future__ import annotations
@@ -9,22 +10,27 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.facts import upgrade as facts
 from scaler.facts.components import read
 from scaler.facts.components.model import Text
 from scaler.install import component_files
 from scaler.lint import rules
+from scaler.lint.rules.values import feature_gates
 from scaler.model import edited_files, node_features, profiles
 from scaler.model.redaction import redact
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
-from scaler.model.versions import parts
+from scaler.model.versions import minor, parts, release
 from scaler.plan.departure import masters_by_alias
+from scaler.plan.upgrade_versions import containerd_successors
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from scaler.app.upgrade.binaries import NewBinaries
     from scaler.facts.components.collect import Unit
     from scaler.facts.components.model import Component
     from scaler.facts.upgrade import HostComponents
+    from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
     from scaler.model.upgrade import Upgrade
 
@@ -46,28 +52,42 @@ def components_of(cluster: Cluster, host: Host, *, node: bool) -> list[str]:
     return names + [n for n in NODE if node and (n not in RUNTIME or cluster.settings.runtime_source == "store")]
 
 
+def read_components(ssh: Ssh, cluster: Cluster, host: Host, *, node: bool) -> HostComponents:
+    """Read the components that scaler may upgrade on ``host``."""
+    files = {
+        name: [*component_files.binary_paths(cluster.settings, name), *component_files.text_files(name)]
+        for name in components_of(cluster, host, node=node)
+    }
+    return facts.read(ssh, host, files, cluster.settings.bin_dir)
+
+
 class HostCheck:
     """Compare the ``installed`` components of ``host`` with the versions of ``upgrade``."""
 
-    def __init__(self, cluster: Cluster, host: Host, installed: HostComponents, upgrade: Upgrade) -> None:
+    def __init__(
+        self, cluster: Cluster, host: Host, installed: HostComponents, upgrade: Upgrade, binaries: NewBinaries
+    ) -> None:
+        self._binaries = binaries
         self._cluster, self._host, self._installed, self._upgrade = cluster, host, installed, upgrade
         self._units = {unit.component: unit for unit in installed.setup.units}
         self._variables = dict(self._own_values())
         given = cluster.variables_of(host).get("overwrite_files") or []
         self._patterns = [str(each) for each in (given if isinstance(given, list) else str(given).split(","))]
 
+    def pending(self, components: list[str]) -> tuple[str, ...]:
+        """Return those of ``components`` that are outdated, or that an earlier run has not finished."""
+        names = [name for name in components if self._installed.has(name)]
+        return tuple(name for name in names if self._is_outdated(name) or name in self._installed.unfinished)
+
     def check(self, components: list[str]) -> CheckedHost:
-        """Return the upgrade of those of ``components`` that are outdated, or that an earlier run has not finished."""
+        """Return the upgrade of the pending ``components``, whose new binaries are on this machine."""
         installed, settings = self._installed, self._cluster.settings
-        names = [name for name in components if installed.has(name)]
-        pending = [name for name in names if self._is_outdated(name) or name in installed.unfinished]
+        pending = list(self.pending(components))
         if not pending:
             return CheckedHost(HostUpgrade(), [], [])
-        if foreign := [name for name in pending if name in installed.foreign]:
-            return CheckedHost(HostUpgrade(), [f"scaler did not install its {foreign[0]}; replace the host"], [])
-        files, errors, warnings = dict[str, str](), list[str](), list[str]()
-        for name in self._units.keys() & {*names, "containerd"}:
-            texts = self._new_texts(name, pending) if self._is_outdated(name) and name in pending else {}
+        files, errors, warnings = dict[str, str](), list[str](), list(self._runtime_warnings(pending))
+        for name in self._units.keys() & {*components, "containerd"}:
+            texts = self._new_texts(name, pending) if name in pending else {}
             if kept := [path for path in texts if path in installed.edited and not self._may_overwrite(path)]:
                 warnings.append(
                     f"{kept[0]} was changed by hand, so {name} keeps its files; to replace it and keep a copy, "
@@ -76,7 +96,7 @@ class HostCheck:
                 texts = {}
             files |= {path: _changed_lines(self._texts(name)[path], text) for path, text in texts.items()}
             findings, known = self._lint(name, pending, texts), {each.message for each in self._lint(name, [], {})}
-            errors += [_as_text(each) for each in findings if each.error]
+            errors += [_as_text(each) for each in findings if each.error] or self._refusals(name, pending, texts)
             # The other warnings are not about this upgrade.
             new = (each for each in findings if each.message not in known or each.check in _ABOUT_VERSIONS)
             warnings += [_as_text(each) for each in new if not each.error]
@@ -128,9 +148,34 @@ class HostCheck:
         present = next(iter(self._installed.versions_of(name)), self._wanted(name))
         old = component_files.render(name, settings, variables | {f"{project_of(name)}_version": present})
         new, texts = component_files.render(name, settings, variables), self._texts(name)
-        refused = any(each.error for each in self._lint(name, pending, {}))
-        changed = [path for path in new if refused or new[path] != old[path]]
+        refused = any(each.error for each in self._lint(name, pending, {})) or bool(self._refusals(name, pending, {}))
+        # This machine may be unable to run the new binary, and any minor can remove a gate.
+        new_minor = minor(present) < minor(self._wanted(name))
+        drops_gates = new_minor and bool(self._gates(name, {}) - self._gates(name, new))
+        changed = [path for path in new if refused or drops_gates or new[path] != old[path]]
         return {path: new[path] for path in changed if path in texts and texts[path] != new[path]}
+
+    def _gates(self, name: str, texts: Mapping[str, str]) -> set[tuple[str, str]]:
+        return {(gate, value) for gate, value, _ in feature_gates(_component(self._units[name], texts))}
+
+    def _refusals(self, name: str, pending: list[str], texts: Mapping[str, str]) -> list[str]:
+        """Return why the new binary of a component would not start, with ``texts`` in place of its files."""
+        if name not in pending or project_of(name) != "kubernetes":
+            return []
+        settings = self._upgrade.applied_to(self._cluster.settings).for_host(self._host)
+        reasons = self._binaries.refusals(_component(self._units[name], texts), settings)
+        return [f"{reason} (delete it from the inventory, or from a file that you edited)" for reason in reasons]
+
+    def _runtime_warnings(self, pending: list[str]) -> Iterator[str]:
+        if "containerd" not in pending:
+            return
+        wanted = self._wanted("containerd")
+        present = next(iter(self._installed.versions_of("containerd")), wanted)
+        if release(wanted) not in containerd_successors(present):
+            yield (
+                f"containerd supports no upgrade from {release(present)} to {release(wanted)}, which skips a release; "
+                "upgrade it one minor at a time, or replace the host"
+            )
 
     def _lint(self, name: str, pending: list[str], texts: Mapping[str, str]) -> list[rules.LintFinding]:
         """Return the findings for a component after the upgrade, with ``texts`` in place of its files."""

@@ -6,19 +6,29 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import dns_spread
 from scaler.app.reboot import workloads
-from scaler.app.upgrade import checks
-from scaler.app.upgrade.hosts import CheckedHost, HostCheck, components_of
+from scaler.app.upgrade import checks, dns
+from scaler.app.upgrade.binaries import NewBinaries
+from scaler.app.upgrade.hosts import HostCheck, components_of, read_components
 from scaler.app.workers.scale import find_pool
 from scaler.engine import history
 from scaler.errors import PreflightError, ScalerError
-from scaler.facts import upgrade as facts
 from scaler.gateways import kube
 from scaler.gateways.local.store import read_manifest
 from scaler.gateways.ssh import on_each
 from scaler.install import component_files
 from scaler.model import versions
 from scaler.model.summaries import by_host, host_list
-from scaler.model.upgrade import API_SERVER, COMPONENTS, CONTROL_PLANE, MEMBER, NODE, RUNTIME, Upgrade, project_of
+from scaler.model.upgrade import (
+    API_SERVER,
+    COMPONENTS,
+    CONTROL_PLANE,
+    MEMBER,
+    NODE,
+    RUNTIME,
+    HostUpgrade,
+    Upgrade,
+    project_of,
+)
 from scaler.plan import upgrade_versions
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.drain import obstacles
@@ -28,6 +38,7 @@ from scaler.plan.recipes import upgrade as recipe
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.plan.recipes.remove_node import pod_start_steps
 from scaler.steps.upgrade.components import upgrade_in
+from scaler.steps.upgrade.dns import read_own
 from scaler.steps.upgrade.files import write_versions
 
 if TYPE_CHECKING:
@@ -54,13 +65,14 @@ class UpgradeRequest(NamedTuple):
     workers: Collection[str] | None = None
     skip_unhealthy: bool = False
     allow_removed_apis: bool = False
+    dns: str = ""
 
 
 def replan(session: Session, plan: Plan, *, progress: Progress) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
     upgrade, names = upgrade_in(plan), {host.name for host in plan.hosts}
     how = UpgradeRequest(upgrade.versions, plan.drain or Drain(), upgrade.max_unavailable, workers=names)
-    return prepare(session, how._replace(allow_removed_apis=True), progress=progress)
+    return prepare(session, how._replace(allow_removed_apis=True, dns=upgrade.requested_dns), progress=progress)
 
 
 def prepare(session: Session, request: UpgradeRequest, *, progress: Progress) -> Plan:
@@ -87,27 +99,26 @@ class _Planner:
         self.refused = {name: [each.with_hint] for name, each in read.items() if isinstance(each, ScalerError)}
 
     def _read(self, host: Host) -> HostComponents:
-        settings = self.cluster.settings
-        files = {
-            name: [*component_files.binary_paths(settings, name), *component_files.text_files(name)]
-            for name in components_of(self.cluster, host, node=host.name in self.nodes)
-        }
-        return facts.read(self.session.ssh, host, files, settings.bin_dir)
+        return read_components(self.session.ssh, self.cluster, host, node=host.name in self.nodes)
 
     def plan(self) -> Plan:
         cluster, upgrade = self.cluster, self._choose_versions()
-        checked = {name: self._check(name, upgrade) for name in self.found}
+        binaries = NewBinaries(self.session.store)
         # A component that an earlier run has left may be down, so its host is the first.
-        order = sorted(checked, key=lambda name: not self.found[name].unfinished)
-        upgrade = upgrade.model_copy(update={"hosts": {name: checked[name].change for name in order}})
-        self.refused |= {name: each.errors for name, each in checked.items() if each.errors}
+        order = sorted(self.found, key=lambda name: not self.found[name].unfinished)
+        host_checks = {
+            name: HostCheck(cluster, self.hosts[name], self.found[name], upgrade, binaries) for name in order
+        }
+        upgrade = self._with_pending(upgrade, host_checks)
         self._skip_or_refuse(upgrade)
         checks.must_keep_skew(self.state, self.found, upgrade)
         write_versions(cluster, upgrade.applied_to(cluster.settings), write=False)
-        upgrade = self._without_refused(self._with_binaries(upgrade))
+        upgrade, dns_warnings = self._with_dns(upgrade)
+        upgrade, host_warnings = self._with_files(self._with_binaries(upgrade), host_checks)
+        upgrade = self._without_refused(upgrade)
         allow = self.request.allow_removed_apis
         warnings = [*checks.inspect_control_plane(self.session, upgrade, allow_removed_apis=allow)]
-        warnings += [f"{name}: {text}" for name in upgrade.hosts for text in checked[name].warnings]
+        warnings += [*host_warnings, *dns_warnings]
         warnings += [f"{name} is not upgraded: {why}" for name, reasons in self.refused.items() for why in reasons]
         return self._with_steps(upgrade, [*warnings, *self._etcd_advice(upgrade)])
 
@@ -122,6 +133,8 @@ class _Planner:
             for project in chosen
             if (present := checks.found_versions(self.found, *(c for c in COMPONENTS if project_of(c) == project)))
         }
+        if "etcd" in before:
+            before["etcd"] = checks.etcd_before(self.found, before["etcd"])
         return Upgrade(versions=chosen, before=before, max_unavailable=self.request.max_unavailable)
 
     def _earlier(self, name: str) -> list[history.Run]:
@@ -133,16 +146,49 @@ class _Planner:
     def _has_begun(self, name: str, *tags: Tag) -> bool:
         return any(has_tag(step, *tags) for run in self._earlier(name) for step in run.begun.get(name, ()))
 
-    def _check(self, name: str, upgrade: Upgrade) -> CheckedHost:
-        host, found = self.hosts[name], self.found[name]
-        names = components_of(self.cluster, host, node=name in self.nodes)
-        checked = HostCheck(self.cluster, host, found, upgrade).check(names)
-        if not checked.change.components:
-            return checked
-        errors = [f"run {run.name} ({run.change}) has not finished with it" for run in self._other_runs(name)[-1:]]
-        if checked.change.among(NODE):
-            errors += self._why_node_is_unhealthy(name)
-        return checked._replace(errors=[*errors, *checked.errors])
+    def _components(self, name: str) -> list[str]:
+        return components_of(self.cluster, self.hosts[name], node=name in self.nodes)
+
+    def _with_pending(self, upgrade: Upgrade, host_checks: Mapping[str, HostCheck]) -> Upgrade:
+        """Add the components to upgrade on each host, and refuse the hosts whose state forbids that."""
+        hosts = {}
+        for name, check in host_checks.items():
+            hosts[name] = HostUpgrade(components=check.pending(self._components(name)))
+            if hosts[name].components and (reasons := list(self._obstacles(name, hosts[name]))):
+                self.refused[name] = reasons
+        return upgrade.model_copy(update={"hosts": hosts})
+
+    def _with_files(self, upgrade: Upgrade, host_checks: Mapping[str, HostCheck]) -> tuple[Upgrade, list[str]]:
+        """Add the files to write, with their warnings; refuse the hosts whose files the new versions do not accept."""
+        hosts, warnings = dict(upgrade.hosts), []
+        for name, check in host_checks.items():
+            if name in self.refused:
+                continue
+            checked = check.check(self._components(name))
+            hosts[name] = checked.change
+            if checked.errors:
+                self.refused[name] = checked.errors
+            else:
+                warnings += [f"{name}: {text}" for text in checked.warnings]
+        return upgrade.model_copy(update={"hosts": hosts}), warnings
+
+    def _with_dns(self, upgrade: Upgrade) -> tuple[Upgrade, Sequence[str]]:
+        """Add the new image of CoreDNS, with the warnings about it."""
+        settings, requested = self.cluster.settings, self.request.dns
+        deployment = read_own(self.session.kube, settings)
+        change, warnings = dns.choose(deployment, settings.coredns_image, upgrade.versions["kubernetes"], requested)
+        if change:
+            write_versions(self.cluster, settings.model_copy(update={"coredns_image": change.image}), write=False)
+        return upgrade.model_copy(update={"dns": change, "requested_dns": requested}), warnings
+
+    def _obstacles(self, name: str, change: HostUpgrade) -> Iterator[str]:
+        if foreign := change.among(self.found[name].foreign):
+            yield f"scaler did not install its {foreign[0]}; replace the host"
+            return
+        for run in self._other_runs(name)[-1:]:
+            yield f"run {run.name} ({run.change}) has not finished with it"
+        if change.among(NODE):
+            yield from self._why_node_is_unhealthy(name)
 
     def _why_node_is_unhealthy(self, name: str) -> Iterator[str]:
         node, found = self.state.node(name), self.found[name]
@@ -232,10 +278,12 @@ class _Planner:
         still_down = workloads.still_down(self.session, later, drained, pods)
         obstacles.refuse([*still_down, *(obstacle for _, each in predicted for obstacle in each.obstacles)])
         first = recipe.control_plane_steps(cluster, upgrade, snapshot=self._needs_snapshot(upgrade))
+        first += recipe.dns_steps(upgrade, [host.name for host in cluster.masters if host.name not in self.refused])
         planned = {*upgrade.hosts, *(name for spec in first for name in spec.hosts)}
         states = recipe.UpgradeStates(drained, begun)
         nodes = {name: node for name in names if (node := self.state.node(name))}
         left = [host.name for host in cluster.working() if host.name not in self.nodes]
+        add_ons = "the CNI and other add-ons" if upgrade.dns else "the CNI, CoreDNS and other add-ons"
         plan = Plan(
             change=recipe.CHANGE,
             cluster=cluster.name,
@@ -248,7 +296,7 @@ class _Planner:
             ),
             present=tuple(name for name in self.found if name not in planned and name not in self.refused),
             warnings=tuple(dict.fromkeys((*warnings, *(text for _, each in predicted for text in each.warnings)))),
-            untouched="the CNI, CoreDNS and other add-ons" + (f"; workers {host_list(left)}" if left else ""),
+            untouched=add_ons + (f"; workers {host_list(left)}" if left else ""),
             on_failure="undo",
             adds_to="",
             drain=drain,
@@ -260,7 +308,7 @@ class _Planner:
             resumes=self._resumed_run(),
             skipped=self.session.skipped_balancers,
         )
-        return dns_spread.add_to_maintenance(self.session, self.state, plan)
+        return dns_spread.add_to_upgrade(self.session, self.state, plan)
 
 
 def _batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:

@@ -346,7 +346,7 @@ def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> li
     part = plan.model_copy(update={"steps": tuple(specs)})
     changes = (
         *restore_view.changes(part, cluster),
-        *(upgrade_view.changes(plan.upgrade, cluster) if plan.upgrade else ()),
+        *(upgrade_view.changes(plan, plan.upgrade, cluster) if plan.upgrade else ()),
         *_control_plane_changes(part, cluster),
         *_balancer_changes(part, cluster),
         *_node_changes(part, cluster),
@@ -445,7 +445,7 @@ def _rollback(plan: AnyPlan) -> Iterator[str]:
         yield "Rollback: none; after a failure, run the same command again"
         return
     if isinstance(plan, Plan) and plan.upgrade:
-        yield upgrade_view.rollback(plan.upgrade)
+        yield upgrade_view.rollback(plan, plan.upgrade)
         return
     for leaves, hosts in groupby(plan.hosts, lambda host: _leaves(plan, host.name)):
         names = {host.name: None for host in hosts}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING
 
+from scaler.model.coredns import version_of
 from scaler.model.summaries import host_list, shown
 from scaler.model.upgrade import API_SERVER, MEMBER, project_of
 from scaler.model.versions import minor, release
@@ -25,11 +26,16 @@ def result(plan: AnyPlan, arrow: str) -> Iterator[str]:
     upgrade: Upgrade | None = getattr(plan, "upgrade", None)
     if upgrade is None:
         return
+    if plan.batches("recovers-upgrade"):
+        yield "the API answers again"
+        return
     changing = {project_of(name) for each in upgrade.hosts.values() for name in each.components}
     for project, version in upgrade.versions.items():
         if project == "kubernetes" or project in changing:
             before = upgrade.before.get(project, version) if project in changing else version
             yield f"{_TITLES.get(project, project)} {f' {arrow} '.join(dict.fromkeys((before, version)))}"
+    if upgrade.dns:
+        yield f"CoreDNS {version_of(upgrade.dns.before)} {arrow} {version_of(upgrade.dns.image)}"
 
 
 def order(plan: AnyPlan, specs: Sequence[StepSpec]) -> Iterator[str]:
@@ -41,20 +47,35 @@ def order(plan: AnyPlan, specs: Sequence[StepSpec]) -> Iterator[str]:
         yield words if has_tag(step, "guards-etcd", "writes-versions") else f"{hosts}: {words}"
 
 
-def changes(upgrade: Upgrade, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
+def changes(plan: AnyPlan, upgrade: Upgrade, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
     """Yield each change, after the names of the hosts that get it."""
+    if plan.batches("recovers-upgrade"):
+        yield from _recovery_changes(upgrade, cluster)
+        return
     hosts = dict[str, list[str]]()
     for name, each in upgrade.hosts.items():
         texts = [f"install and restart {', '.join(each.components)}"] if each.components else []
         for text in (*texts, *(f"write {path}: {lines}" for path, lines in each.files.items())):
             hosts.setdefault(text, []).append(name)
     yield from ((names, text) for text, names in hosts.items())
+    if upgrade.dns:
+        yield ["kube-system"], f"replace the pods of Deployment coredns, with the image {upgrade.dns.image}"
     if upgrade.digests:
         yield ["this machine"], f"add {len(upgrade.digests)} published digests to {cluster.settings.binaries_manifest}"
 
 
-def rollback(upgrade: Upgrade) -> str:
+def _recovery_changes(upgrade: Upgrade, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
+    for name, change in upgrade.hosts.items():
+        yield [name], f"start {' and '.join(change.components)}; if that fails, restore the previous files"
+    yield [host.name for host in cluster.loadbalancers], "enable each ready master as a backend"
+    hosts = dict.fromkeys(host.name for host in (*cluster.etcd, *cluster.masters, *cluster.working()))
+    yield list(hosts), "continue the upgrade where it is needed, with a second plan"
+
+
+def rollback(plan: AnyPlan, upgrade: Upgrade) -> str:
     """Return what a failure leaves, and after which step only a restore goes back."""
+    if plan.batches("recovers-upgrade"):
+        return "Rollback: none; after a failure, run the same command again"
     text = "Rollback: a host that fails gets its previous files back, and the run stops; upgraded components stay"
     members, masters = upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
     etcd, kubernetes = upgrade.versions["etcd"], upgrade.versions["kubernetes"]

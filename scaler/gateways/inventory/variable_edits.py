@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Settings
 
 _ENDPOINT = "api_endpoint"
+_VERSIONS = (*VARIABLES.values(), "coredns_image")
 _LINE = re.compile(r"[^\r\n]*(\r\n|\r|\n|\Z)")
 
 
@@ -54,7 +55,7 @@ def with_endpoint(cluster: Cluster, wanted: Settings) -> dict[Path, str]:
 
 def with_versions(cluster: Cluster, wanted: Settings) -> dict[Path, str]:
     """Return the new text of each file that has a version which differs in ``wanted``."""
-    names = [name for name in VARIABLES.values() if getattr(wanted, name) != getattr(cluster.settings, name)]
+    names = [name for name in _VERSIONS if getattr(wanted, name) != getattr(cluster.settings, name)]
     files, contents = Sources(cluster.hosts_file, cluster.directory), dict[Path, str]()
     for at in (each for name in names for each in _definition(cluster, files, name, wanted)):
         contents[at.path] = _edit(contents.get(at.path) or text.read(at.path), at, at.name, getattr(wanted, at.name))
@@ -64,7 +65,7 @@ def with_versions(cluster: Cluster, wanted: Settings) -> dict[Path, str]:
 def files_with_versions(cluster: Cluster) -> list[Path]:
     """Return the files that set versions."""
     files = Sources(cluster.hosts_file, cluster.directory)
-    return [each.path for name in VARIABLES.values() for each in files.definitions(name)]
+    return [each.path for name in _VERSIONS for each in files.definitions(name)]
 
 
 def _definition(cluster: Cluster, files: Sources, name: str, wanted: Settings) -> list[WrittenVariable]:

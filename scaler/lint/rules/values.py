@@ -43,7 +43,7 @@ def _check_defaults(subject: LintSubject) -> Iterator[Defect]:
             yield Defect(message, place, row.since, row.instead, row.effect != "fatal")
 
 
-def _feature_gates(component: Component) -> Iterator[tuple[str, str, Location]]:
+def feature_gates(component: Component) -> Iterator[tuple[str, str, Location]]:
     """Yield each feature gate with its value; etcd has its own gates."""
     if component.name in {"etcd", "containerd"}:
         return
@@ -59,7 +59,7 @@ def _feature_gates(component: Component) -> Iterator[tuple[str, str, Location]]:
 def _check_gates(subject: LintSubject) -> Iterator[Defect]:
     """Find feature gates that a version does not have, or does not allow to be disabled: both are fatal."""
     effect = f"{subject.component.name} does not start with it"
-    for gate, value, place in _feature_gates(subject.component):
+    for gate, value, place in feature_gates(subject.component):
         row = facts().gates.get(gate)
         if row is None:
             continue

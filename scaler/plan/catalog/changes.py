@@ -270,6 +270,7 @@ HOST_CHANGES = {
             "apiserver_upgraded",
             "controllers_upgraded",
             "versions_written",
+            "dns_upgraded",
             "nodes_cordoned_for_reboot",
             *_DRAIN,
             "node_upgraded",
@@ -281,6 +282,9 @@ HOST_CHANGES = {
         result="upgraded",
         words={"nodes_drained": "drain", "etcd_snapshot": "take a snapshot of etcd"},
         abandon_advice=("it may be cordoned, or have components of two versions: run the upgrade again",),
+    ),
+    "recover-upgrade": ChangeEntry(
+        "in-place", replan=None, rollback_by=None, fields={"upgrade"}, steps={"upgrade_recovered"}, result="recovered"
     ),
     "repair": ChangeEntry(
         "in-place",

@@ -21,6 +21,7 @@ Tag = Literal[
     "cordons-for-maintenance",
     "drains",
     "upgrades-node",
+    "recovers-upgrade",
     "resets",
     "powers-on",
     "powers-off",
@@ -394,6 +395,10 @@ STEPS = {
     ),
     "versions_written": StepEntry(
         "steps.upgrade.files:WRITE_VERSIONS", "Upgrade", "write the new versions to the inventory", {"writes-versions"}
+    ),
+    "dns_upgraded": StepEntry("steps.upgrade.dns:UPGRADE_DNS", "Upgrade", "upgrade CoreDNS", {"writes-versions"}),
+    "upgrade_recovered": StepEntry(
+        "steps.upgrade.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back", {"recovers-upgrade"}
     ),
     "node_upgraded": StepEntry(
         "steps.upgrade.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}

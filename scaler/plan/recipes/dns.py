@@ -23,6 +23,11 @@ def after_drains(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
     return _insert(plan, max(at for at, spec in enumerate(plan.steps, 1) if spec.has("awaits-evicted-pods")), evicts_on)
 
 
+def after_upgrade(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
+    """Add the step after the upgrade of CoreDNS, which is the last step that writes a version."""
+    return _insert(plan, max(at for at, spec in enumerate(plan.steps, 1) if spec.has("writes-versions")), evicts_on)
+
+
 def _insert(plan: Plan, at: int, evicts_on: Collection[str]) -> Plan:
     spec = StepSpec(step="dns_spread" if evicts_on else "dns_checked", hosts=plan.steps[at - 1].hosts)
     steps = (*plan.steps[:at], spec, *plan.steps[at:])

@@ -1,7 +1,7 @@
 """Upgrade a cluster in the order of Kubernetes' version skew policy.
 
     copy the binaries → snapshot → each etcd member → each API server → each master's controllers → inventory
-    → the node of each master → one worker → the other workers in batches
+    → CoreDNS → the node of each master → one worker → the other workers in batches
 
 A node is cordoned, drained, upgraded, smoke tested and uncordoned.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER, NODE
+from scaler.plan.plan import Plan
 from scaler.plan.recipes import hooks, only_if, together
 
 if TYPE_CHECKING:
@@ -46,6 +47,29 @@ def control_plane_steps(cluster: Cluster, upgrade: Upgrade, *, snapshot: bool) -
         *in_turn(API_SERVER, "apiserver_upgraded"),
         *in_turn(CONTROLLERS, "controllers_upgraded"),
         *together(first, *only_if(upgrade.applied_to(settings) != with_etcd, "versions_written")),
+    )
+
+
+def dns_steps(upgrade: Upgrade, masters: Sequence[str]) -> tuple[StepSpec, ...]:
+    """Return the step for CoreDNS. It comes before the nodes, so that their smoke tests query the new version."""
+    return together(masters[:1], *only_if(upgrade.dns is not None, "dns_upgraded"))
+
+
+def recovery(cluster: Cluster, upgrade: Upgrade) -> Plan:
+    """Return the plan that brings the API back; ``upgrade`` has the components whose upgrade was interrupted."""
+    steps: list[StepSpec] = []
+    for name in dict.fromkeys((*upgrade.with_any(MEMBER), *upgrade.hosts)):
+        steps += together([name], "upgrade_recovered")
+    return Plan(
+        change="recover-upgrade",
+        cluster=cluster.name,
+        hosts=tuple(cluster.hosts()[name] for name in upgrade.hosts),
+        steps=tuple(steps),
+        warnings=("the API is down, so scaler cannot take the Lease: check that no other run is changing the cluster",),
+        on_failure="stop",
+        adds_to="",
+        upgrade=upgrade,
+        without_api=True,
     )
 
 

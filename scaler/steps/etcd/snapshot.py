@@ -8,6 +8,8 @@ from scaler.errors import StepError
 from scaler.facts import snapshots
 from scaler.gateways.local.files import sha256
 from scaler.model.etcd import MemberStatus
+from scaler.model.upgrade import API_SERVER
+from scaler.model.versions import parts, reached, release
 from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
@@ -22,7 +24,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-def save(etcd: Etcd, cluster: str, target: Path, now: datetime) -> SnapshotStatus:
+def save(etcd: Etcd, cluster: str, target: Path, now: datetime, *, before_upgrade_from: str = "") -> SnapshotStatus:
     """Save a snapshot with its record; raises StepError, and keeps no file, if it is older than etcd was before."""
     newest = max(etcd.status(etcd.members()).values(), key=lambda each: each.header.revision, default=MemberStatus())
     try:
@@ -41,6 +43,7 @@ def save(etcd: Etcd, cluster: str, target: Path, now: datetime) -> SnapshotStatu
         etcd_version=newest.version,
         taken=now,
         sha256=sha256(target),
+        before_upgrade_from=before_upgrade_from,
     )
     snapshots.write_record(target, record)
     return saved
@@ -61,12 +64,29 @@ class SnapshotSaved(NoUndo):
         directory = context.snapshots
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
-        saved = save(context.etcd, context.cluster.name, target, context.clock.now())
+        minors = _minors_before_upgrade(context)
+        saved = save(context.etcd, context.cluster.name, target, context.clock.now(), before_upgrade_from=minors)
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
         if context.plan.upgrade:
             context.measures["snapshot"] = str(target)
         snapshots.rotate(directory.glob("etcd-*.db"), target, context.cluster.settings.etcd_snapshots)
         return {}
+
+
+def _minors_before_upgrade(context: StepContext) -> str:
+    """Return the present minors of Kubernetes and etcd, if the run is about to leave one of them for good."""
+    upgrade = context.plan.upgrade
+    if upgrade is None:
+        return ""
+    kubernetes, etcd = upgrade.versions["kubernetes"], upgrade.versions["etcd"]
+    # Once one API server is upgraded, the data is that of the new minor.
+    if len(upgrade.with_any(API_SERVER)) == len(context.cluster.masters):
+        kubernetes = context.kube.version()
+    members = context.etcd.status(context.etcd.members()).values()
+    etcd = min((member.version for member in members), key=parts, default=etcd)
+    if reached(kubernetes, upgrade.versions["kubernetes"]) and reached(etcd, upgrade.versions["etcd"]):
+        return ""
+    return f"kubernetes={release(kubernetes)},etcd={release(etcd)}"
 
 
 SNAPSHOT_ETCD = SnapshotSaved()

@@ -11,15 +11,16 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
+from scaler.facts.upgrade import etcd_cluster_version
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
-from scaler.model.versions import minor
+from scaler.model.versions import Parts, minor
 from scaler.steps.base import FixedDescription, NoUndo, without
 from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
 from scaler.steps.control_plane.validate_apiserver import must_read_and_write
-from scaler.steps.etcd.health import TIMEOUT_SECONDS, converge, peer_url, refuse_removal
+from scaler.steps.etcd.health import TIMEOUT_SECONDS, client_url, converge, peer_url, refuse_removal
 from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
 from scaler.steps.load_balancers.backends import enable_if_ready, must_answer, out_of_service
 from scaler.steps.units import log_excerpt
@@ -74,31 +75,25 @@ def _out_of_service(context: StepContext, host: Host) -> Iterator[None]:
     must_answer(context)
 
 
-def _upgrade(
-    context: StepContext,
-    host: Host,
-    among: Collection[str],
-    verify: Callable[[], None],
-    why_final: Callable[[], str] = lambda: "",
-) -> Failures:
-    """Install, restart and ``verify`` the components; return the failure if their previous files work again.
+def _install_and_restart(context: StepContext, host: Host, among: Collection[str]) -> None:
+    if failures := components.install(context, [host], among):
+        raise StepError(failures[host.name])
+    components.restart(context, host, among, new=True)
 
-    Raises StepError if they do not, or if ``why_final`` returns why they cannot once the new version has started.
-    """
-    started = False
-    try:
-        if failures := components.install(context, [host], among):
-            raise StepError(failures[host.name])
-        components.restart(context, host, among, new=True)
-        started = True
-        verify()
-    except ScalerError as e:
-        if started and (why := why_final()):
-            raise StepError(f"{e.message}\nit keeps its new files: {why}", hint=e.hint) from e
-        if error := catch_error(lambda: components.restore(context, host, among)) or catch_error(verify):
-            raise StepError(f"{e.message}\nthe rollback failed too: {error.message}", hint=error.hint) from e
-        return {host.name: f"{e.with_hint}\n{host.name} runs its previous {' and '.join(among)} again"}
-    return {}
+
+def _upgrade(context: StepContext, host: Host, among: Collection[str], verify: Callable[[], None]) -> Failures:
+    """Install, restart and ``verify`` the components; return the failure if their previous files work again."""
+    cause = catch_error(lambda: _install_and_restart(context, host, among)) or catch_error(verify)
+    return _roll_back(context, host, among, verify, cause) if cause else {}
+
+
+def _roll_back(
+    context: StepContext, host: Host, among: Collection[str], verify: Callable[[], None], cause: ScalerError
+) -> Failures:
+    """Restore the previous files, and return ``cause`` as the failure; raises StepError if they do not work."""
+    if error := catch_error(lambda: components.restore(context, host, among)) or catch_error(verify):
+        raise StepError(f"{cause.message}\nthe rollback failed too: {error.message}", hint=error.hint) from cause
+    return {host.name: f"{cause.with_hint}\n{host.name} runs its previous {' and '.join(among)} again"}
 
 
 class UpgradeMember(FixedDescription, NoUndo):
@@ -118,8 +113,7 @@ class UpgradeMember(FixedDescription, NoUndo):
         if state.leader and state.voting_members[1:]:
             MOVE_ETCD_LEADER.apply(context, hosts)
         with _out_of_service(context, host):
-            final = partial(_why_etcd_is_final, context)
-            failures = _upgrade(context, host, MEMBER, partial(_verify_member, context, host), final)
+            failures = _start_member(context, host, partial(_install_and_restart, context, host, MEMBER))
         components.forget(context, host, MEMBER)
         return failures
 
@@ -131,14 +125,62 @@ def _verify_member(context: StepContext, host: Host) -> None:
         must_be_ready(context, host)
 
 
-def _why_etcd_is_final(context: StepContext) -> str:
-    """Return why no member can go back: when the last one has started, etcd raises the version of the cluster."""
+def _start_member(context: StepContext, host: Host, start: Callable[[], None]) -> Failures:
+    """Call ``start``, and verify the member; return the failure if it works with its previous files instead.
+
+    Raises StepError if it does not work. It then has the binary that can read its data.
+    """
+    verify = partial(_verify_member, context, host)
+    cause = catch_error(start) or catch_error(verify)
+    if cause is None:
+        return {}
+    if _keeps_minor(context):
+        return _roll_back(context, host, MEMBER, verify, cause)
+
+    if not _has_new_minor(context, host):
+        try:
+            return _roll_back(context, host, MEMBER, verify, cause)
+        except StepError as e:
+            if _keeps_minor(context):
+                raise
+            # The member may have migrated its data, and exited before that could be seen.
+            cause = e
+
+    # A restart also reports an error if etcd only takes long to start, or if the response is lost.
+    if not (catch_error(lambda: _install_and_restart(context, host, MEMBER)) or catch_error(verify)):
+        context.warn(f"{host.name}: etcd runs its new version after an error: {cause.message}")
+        return {}
+    raise StepError(
+        f"{cause.message}\nit keeps its new files: "
+        "etcd does not start with an older minor once all members have run the new one",
+        hint=cause.hint or f"see journalctl -u etcd on {host.name}; then run the same command again",
+    ) from cause
+
+
+def _running_minors(context: StepContext) -> list[Parts]:
+    state = catch_error(context.etcd.inspect)
+    if isinstance(state, ScalerError):
+        return []
+    return [minor(status.version) for status in state.status.values()]
+
+
+def _keeps_minor(context: StepContext) -> bool:
+    """Return whether the cluster certainly has its old minor: the upgrade is a patch, or a member runs that minor."""
     upgrade = components.upgrade_in(context.plan)
-    before, wanted, found = upgrade.before.get("etcd", ""), upgrade.versions["etcd"], catch_error(context.etcd.inspect)
-    running = [] if isinstance(found, ScalerError) else [minor(each.version) for each in found.status.values()]
-    # If all members had the new version when this run was planned, the previous one is not known.
-    may_go_back = (before != wanted and minor(before) == minor(wanted)) or any(each < minor(wanted) for each in running)
-    return "" if may_go_back else "etcd does not start with an older minor once all members have run the new one"
+    before, wanted = upgrade.before.get("etcd", ""), upgrade.versions["etcd"]
+    # If both are equal, the previous version could not be read.
+    is_patch = before != wanted and minor(before) == minor(wanted)
+    return is_patch or any(running < minor(wanted) for running in _running_minors(context))
+
+
+def _has_new_minor(context: StepContext, host: Host) -> bool:
+    """Return whether the leader has raised the version of the cluster, or is about to, since all members run."""
+    cluster, wanted = context.cluster, components.upgrade_in(context.plan).versions["etcd"]
+    if _running_minors(context).count(minor(wanted)) == len(cluster.etcd):
+        return True
+    urls = [client_url(member) for member in cluster.etcd]
+    version = catch_error(lambda: etcd_cluster_version(context.ssh, host, urls, cluster.settings))
+    return isinstance(version, str) and minor(version) >= minor(wanted)
 
 
 class UpgradeApiServer(FixedDescription, NoUndo):
@@ -189,4 +231,36 @@ class UpgradeControllers(FixedDescription, NoUndo):
         return failures
 
 
+class RecoverUpgrade(FixedDescription, NoUndo):
+    """Ensure that a member or an API server whose upgrade was interrupted works, in either version.
+
+    The previous files stay kept, so the upgrade continues on this host.
+    """
+
+    title = "Bring the API back"
+    description = (
+        "Start the etcd member or the API server whose upgrade was interrupted, and wait until it is ready.",
+        f"{_RESTORES} Enable the master in the load balancers.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Recover the components on the only host."""
+        (host,) = hosts
+        own = components.upgrade_in(context.plan).on(host.name)
+        rolled_back: Failures = {}
+        if own.among(MEMBER):
+            rolled_back |= _start_member(context, host, partial(components.restart, context, host, MEMBER, new=False))
+        if own.among(API_SERVER):
+            start = partial(components.restart, context, host, API_SERVER, new=False)
+            verify = partial(must_be_ready, context, host)
+            if cause := catch_error(start) or catch_error(verify):
+                rolled_back |= _roll_back(context, host, API_SERVER, verify, cause)
+        for reason in rolled_back.values():
+            context.warn(reason)
+        enable_if_ready(context, ())
+        must_answer(context)
+        return {}
+
+
+RECOVER_UPGRADE = RecoverUpgrade()
 UPGRADE_MEMBER, UPGRADE_API_SERVER, UPGRADE_CONTROLLERS = UpgradeMember(), UpgradeApiServer(), UpgradeControllers()

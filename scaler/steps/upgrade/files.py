@@ -65,6 +65,14 @@ def write_versions(cluster: Cluster, wanted: Settings, *, write: bool) -> None:
         endpoint.write_files(variable_edits.with_versions(cluster, wanted), write=write)
 
 
+def use_versions(context: StepContext, wanted: Settings) -> None:
+    """Write the versions of ``wanted`` to the inventory, and use them for the rest of the run."""
+    cluster = context.cluster
+    write_versions(cluster, wanted, write=True)
+    digest = inventory.digest(cluster.hosts_file)
+    context.cluster = cluster.model_copy(update={"settings": wanted, "hosts_digest": digest})
+
+
 @dataclass
 class WriteVersions(FixedDescription, NoUndo):
     """Ensure that the inventory has the new versions of ``projects``, or of all, so that new hosts get them."""
@@ -74,13 +82,9 @@ class WriteVersions(FixedDescription, NoUndo):
     description = ("Change only the lines with these versions.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Write the inventory, and use its new versions for the rest of the run."""
+        """Write the inventory."""
         del hosts
-        cluster = context.cluster
-        wanted = components.upgrade_in(context.plan).applied_to(cluster.settings, *self.projects)
-        write_versions(cluster, wanted, write=True)
-        digest = inventory.digest(cluster.hosts_file)
-        context.cluster = cluster.model_copy(update={"settings": wanted, "hosts_digest": digest})
+        use_versions(context, components.upgrade_in(context.plan).applied_to(context.cluster.settings, *self.projects))
         return {}
 
 

@@ -18,8 +18,9 @@ from tests.fakes.controllers import PowerCutError
 from tests.fakes.managed import Managed
 from tests.fakes.upgrades import VERSIONS, UpgradingCluster
 from tests.messages import naming
-from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
+from tests.unit.cli.commands import opened, run_json, unfinished
 from tests.unit.cli.reboots import MASTERS, WORKERS
+from tests.unit.cli.upgrades import NEXT, OLD, PATCH, WITH_ETCD, failures, printed, refusal, upgrade
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,10 +28,8 @@ if TYPE_CHECKING:
 
     Build = Callable[..., UpgradingCluster]
 
-OLD, PATCH, NEXT = "1.26.3", "1.26.9", "1.27.4"
 KUBERNETES = (*API_SERVER, *CONTROLLERS, "kubelet", "kube-proxy")
 KUBELET_UNIT, KUBELET_CONFIG = "/etc/systemd/system/kubelet.service", "/var/lib/kubelet/config.yaml"
-WITH_ETCD = ("--to", NEXT, "--with", "etcd=3.6")
 
 
 @pytest.fixture
@@ -48,27 +47,6 @@ def build(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Build:
 @pytest.fixture
 def cluster(build: Build) -> UpgradingCluster:
     return build()
-
-
-def upgrade(*argv: str, code: int = 0) -> dict[str, Any]:
-    ended = run_json("upgrade", *argv, "--yes")
-    assert ended["exit_code"] == code, ended.get("error")
-    return ended
-
-
-def refusal(cluster: UpgradingCluster, *argv: str, code: int = 4) -> dict[str, str]:
-    before = cluster.state(), cluster.variables.read_text(), repr(cluster.software)
-    error = upgrade(*argv, code=code)["error"]
-    assert (cluster.state(), cluster.variables.read_text(), repr(cluster.software)) == before
-    return dict(error)
-
-
-def printed(*argv: str) -> str:
-    return " ".join(invoke_cli("upgrade", *argv, "--plan").output.split())
-
-
-def failures(ended: dict[str, Any]) -> dict[str, str]:
-    return {name: " ".join(why.split()) for name, why in ended["data"]["failed"].items()}
 
 
 def restarted(cluster: UpgradingCluster, component: str) -> list[str]:

@@ -33,6 +33,8 @@ def test_etcd_and_the_runtime_stay_if_they_are_new_enough() -> None:
         ("1.30.4", "1.31", "3.5.9", "1.7.13", ("3.5", "1.7")),
         ("1.30.4", "1.31", "3.4.30", "1.6.28", ("3.5", "1.6")),
         ("1.35.1", "1.36", "3.5.21", "1.7.30", ("3.5", "2.3")),
+        ("1.35.1", "1.36", "3.5.21", "2.1.9", ("3.5", "2.2")),
+        ("1.34.1", "1.35", "3.5.20", "1.6.39", ("3.5", "1.7")),
     ],
 )
 def test_they_get_a_newer_patch_or_release_if_kubernetes_needs_it(
@@ -48,6 +50,12 @@ def test_a_cluster_can_go_from_the_first_minor_to_the_last() -> None:
         found = chosen(found["kubernetes"], release(to), found["etcd"], containerd=found["containerd"])
         assert parts(found["etcd"]) >= parts(newest_row(facts().etcd_min, to) or "")
         assert parts(found["containerd"]) >= parts(newest_row(facts().containerd_tested, to) or "")
+
+
+def test_a_containerd_that_would_have_to_skip_a_release_is_upgraded_first() -> None:
+    with pytest.raises(PreflightError) as refused:
+        chosen("1.35.1", "1.36", "3.6.12", containerd="2.0.14")
+    assert refused.value.hint == naming("scaler upgrade --to 1.35.1 --with containerd=2.1")
 
 
 def test_members_follow_the_newest_one() -> None:

@@ -8,7 +8,7 @@ from scaler.facts.scripts.common import RECORDS, Json, output, read_text
 from scaler.facts.scripts.components import read as read_components
 from scaler.facts.scripts.components import version
 from scaler.facts.scripts.renewal import unedited_names
-from scaler.facts.scripts.upgrade.previous import directory_of, receipt_of
+from scaler.facts.scripts.upgrade.previous import copy_of, directory_of, receipt_of
 
 
 def read(files: Dict[str, List[str]], places: List[str], profile: str, records: str = RECORDS) -> Json:
@@ -23,7 +23,9 @@ def read(files: Dict[str, List[str]], places: List[str], profile: str, records: 
     setup["units"] = [unit for unit in setup["units"] if unit["component"] in wanted]
     if "runc" in files:
         setup["machine"]["runc"] = version(files["runc"][0])
+    kept_etcd = [copy_of(path, directory_of("etcd", records)) for path in paths if os.path.basename(path) == "etcd"]
     return {
+        "previous_etcd": "".join(version(path) for path in kept_etcd if os.access(path, os.X_OK)),
         "setup": setup,
         "machine_id": read_text("/etc/machine-id").strip(),
         "profile": output("sh", "-c", profile).strip(),

@@ -26,7 +26,7 @@ def directory_of(component: str, records: str) -> str:
     return os.path.join(records, Path(receipt_of(component, records)).stem + ".kept", "upgrade-" + component)
 
 
-def _copy_of(path: str, directory: str) -> str:
+def copy_of(path: str, directory: str) -> str:
     return os.path.join(directory, hashlib.sha256(path.encode()).hexdigest())
 
 
@@ -64,7 +64,7 @@ def keep(files: Dict[str, List[str]], versions: Dict[str, str], records: str = R
                 if path not in written and path in unedited_names(real, records):
                     written[path] = {"sha256": digest(real)}
                     store(written_path, {"version": 1, "files": written})
-                _clone(real, _copy_of(path, directory))
+                _clone(real, copy_of(path, directory))
             record["files"][path] = written.get(path, {"sha256": ""})
         store(os.path.join(directory, "record"), record)
     return {"receipt": receipt_of(next(iter(files)), records)}
@@ -76,8 +76,8 @@ def restore(components: List[str], records: str = RECORDS) -> Json:
     written = load(written_path).get("files", {})
     for directory in (directory_of(component, records) for component in components):
         for path, entry in load(os.path.join(directory, "record")).get("files", {}).items():
-            if os.path.exists(_copy_of(path, directory)):
-                _clone(_copy_of(path, directory), os.path.realpath(path))
+            if os.path.exists(copy_of(path, directory)):
+                _clone(copy_of(path, directory), os.path.realpath(path))
             elif os.path.lexists(path):
                 os.unlink(path)
             written[path] = entry
