@@ -49,9 +49,12 @@ def take(session: Session, directory: Path | None, *, keep: int, progress: Calla
     now = session.clock.now()
     target = place / f"{_NAME}-{session.name}-{new_run_id(now)}.db"
     progress(f"saving a snapshot to {target}")
-    saved = save(session.etcd, session.name, target, now)
+    saved = save(session.etcd, session.name, target, now, progress)
     # Other clusters may share the directory.
     ours = re.compile(rf"{_NAME}-{re.escape(session.name)}-\d{{8}}-\d{{6}}-[0-9a-f]{{4}}\.db")
     old, others = snapshots.rotate((path for path in place.iterdir() if ours.fullmatch(path.name)), target, keep)
+    # Reading gigabytes again for the same digest would take seconds.
+    record = snapshots.read_record(target)
+    digest = record.sha256 if record else sha256(target)
     size = target.stat().st_size
-    return SavedSnapshot(target, saved.revision, saved.total_key, size, sha256(target), tuple(old), tuple(others))
+    return SavedSnapshot(target, saved.revision, saved.total_key, size, digest, tuple(old), tuple(others))

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import re
-import shlex
 from typing import TYPE_CHECKING
 
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status.hosts import HostSnapshot
 from scaler.errors import ScalerError
+from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.parallel import run_each
 from scaler.model.etcd import Member, MemberStatus
-from scaler.model.inventory import EtcdClient
 from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
 from scaler.steps.etcd.health import QUOTA_BYTES, client_url, peer_url
 
@@ -74,7 +73,7 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
             members.append(base)
         else:
             state = _reported_state(snapshots[host.name], newest, learner=member.learner)
-            members.append(base.model_copy(update={**state, "etcdctl": _etcdctl(cluster, host)}))
+            members.append(base.model_copy(update={**state, "etcdctl": etcdctl_line(cluster.settings, host)}))
             if members[-1].healthy is None and not snapshots[host.name].ssh_error:
                 unknown.append(
                     Unknown(what=f"etcd member {base.name}", why=members[-1].why, next=_hint(snapshots[host.name]))
@@ -135,15 +134,6 @@ def _listed(
     failed = next((m for h in order if isinstance(m := snapshots[h.name].members, ScalerError)), None)
     why, hint = (failed.message, failed.hint) if failed else ("the inventory's group etcd is empty", "")
     return from_inventory, [Unknown(what="etcd's member list", why=why, next=hint)]
-
-
-def _etcdctl(cluster: Cluster, host: Host) -> str:
-    """Return the command with which an operator on ``host`` connects to its member."""
-    own = cluster.settings.etcd_client or EtcdClient()
-    root = '"/proc/$(pgrep -xo etcd)/root"' if own.in_pod else ""
-    program = f"{own.bin_dir or cluster.settings.bin_dir}/etcdctl"
-    tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
-    return f"ETCDCTL_API=3 {root}{shlex.join([program, f'--endpoints={own.url(host)}', *tls])}"
 
 
 def _hint(snapshot: HostSnapshot) -> str:

@@ -13,7 +13,7 @@ from scaler.model.versions import parts, reached, release
 from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from datetime import datetime
     from pathlib import Path
 
@@ -24,11 +24,19 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-def save(etcd: Etcd, cluster: str, target: Path, now: datetime, *, before_upgrade_from: str = "") -> SnapshotStatus:
+def save(
+    etcd: Etcd,
+    cluster: str,
+    target: Path,
+    now: datetime,
+    progress: Callable[[str], None],
+    *,
+    before_upgrade_from: str = "",
+) -> SnapshotStatus:
     """Save a snapshot with its record; raises StepError, and keeps no file, if it is older than etcd was before."""
     newest = max(etcd.status(etcd.members()).values(), key=lambda each: each.header.revision, default=MemberStatus())
     try:
-        saved = etcd.snapshot(target)
+        saved = etcd.snapshot(target, progress)
     except BaseException:
         target.unlink(missing_ok=True)
         raise
@@ -65,7 +73,9 @@ class SnapshotSaved(NoUndo):
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
         minors = _minors_before_upgrade(context)
-        saved = save(context.etcd, context.cluster.name, target, context.clock.now(), before_upgrade_from=minors)
+        saved = save(
+            context.etcd, context.cluster.name, target, context.clock.now(), context.say, before_upgrade_from=minors
+        )
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
         if context.plan.upgrade:
             context.measures["snapshot"] = str(target)

@@ -36,6 +36,12 @@ def test_a_snapshot_is_private_beside_the_journals_and_reported_with_its_digest(
     assert (taken.size, len(taken.digest)) == (taken.path.stat().st_size, 64)
 
 
+def test_the_progress_on_the_member_is_reported(live: FakeSession) -> None:
+    messages: list[str] = []
+    snapshot.take(live, None, keep=1, progress=messages.append)
+    assert "saving the snapshot" in messages
+
+
 def test_the_newest_are_kept_and_those_of_changes_are_not_counted(live: FakeSession, tmp_path: Path) -> None:
     place = tmp_path / "backup"
     place.mkdir()
@@ -51,7 +57,7 @@ def test_a_snapshot_older_than_etcd_is_deleted_and_the_others_are_kept(
     place = tmp_path / "backup"
     good = take(live, place)
 
-    def stale(target: Path) -> SnapshotStatus:
+    def stale(target: Path, _progress: object) -> SnapshotStatus:
         target.write_bytes(b"old")
         return SnapshotStatus(hash=1, revision=live.fakes.etcd.revision - 1)
 
@@ -73,7 +79,7 @@ def test_snapshots_of_another_cluster_in_the_same_directory_stay(live: FakeSessi
 def serve(live: FakeSession, monkeypatch: pytest.MonkeyPatch, uid: str) -> None:
     """Let etcd have the cluster with this kube-system, or nothing."""
 
-    def save(target: Path) -> SnapshotStatus:
+    def save(target: Path, _progress: object) -> SnapshotStatus:
         revision, writes = live.fakes.etcd.revision, etcd_files.cluster_keys(uid) if uid else []
         target.write_bytes(etcd_files.snapshot(etcd_files.database(writes, revision)))
         return SnapshotStatus(hash=1, revision=revision)

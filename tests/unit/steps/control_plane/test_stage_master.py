@@ -150,7 +150,7 @@ def test_a_snapshot_older_than_the_last_revision_read_is_refused_and_not_kept(
 ) -> None:
     save = plane.etcd.snapshot
     monkeypatch.setattr(
-        plane.etcd, "snapshot", lambda target: save(target).model_copy(update={"revision": plane.etcd.revision - 1})
+        plane.etcd, "snapshot", lambda target, _: save(target).model_copy(update={"revision": plane.etcd.revision - 1})
     )
     with pytest.raises(StepError, match="the snapshot has revision 49, etcd was at 50 before it"):
         snapshot.SNAPSHOT_ETCD.apply(plane.context, [M2])
