@@ -140,7 +140,7 @@ class CertifiedCluster(FakeControlPlane):
         proxy = issue(self._ca, CertificateSubject("system:kube-proxy"), [CLIENT], self.now)
         files["kubelet-server-current.pem"] = b"".join(serving)
         files["kube-proxy.kubeconfig"] = credentials.render_kubeconfig(cluster, "proxy", proxy, "https://api:6443")
-        self.place(host.name).mkdir(parents=True)
+        self.place(host.name).mkdir(parents=True, exist_ok=True)
         wanted = {file for name in self.services[host.name] for file in FILES[name]}
         for name in wanted | ({"ca.key"} if "kube-apiserver" in self.services[host.name] else set()):
             (self.place(host.name) / name).write_bytes(files[name])

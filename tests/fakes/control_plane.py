@@ -9,6 +9,7 @@ import json
 import shutil
 import threading
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -56,6 +57,12 @@ PORTS = {
 _PKI = {"etcd_pki": "/etc/etcd/pki", "kube_apiserver_pki": "/etc/kubernetes/pki"}
 _ROLES = {"node-role.kubernetes.io/control-plane": "", "node-role.kubernetes.io/master": ""}
 _CACHE: dict[str, Path] = {}
+
+
+@lru_cache
+def parse_yaml(text: str) -> Any:
+    """Parse a file that the fakes read for each request; the result is shared, and must not be changed."""
+    return yaml.load(text, yaml.CSafeLoader)
 
 
 @dataclass
@@ -214,7 +221,7 @@ class FakeControlPlane:
 
     def groups(self) -> dict[str, list[str]]:
         """Return the inventory's groups as they are on the disk."""
-        tree = yaml.load((self.directory / "hosts.yml").read_text(encoding="utf-8"), yaml.CSafeLoader)
+        tree = parse_yaml((self.directory / "hosts.yml").read_text(encoding="utf-8"))
         return {group: list((entry or {}).get("hosts") or {}) for group, entry in tree["all"]["children"].items()}
 
     def lists(self) -> dict[str, list[str]]:

@@ -3,25 +3,35 @@
 from __future__ import annotations
 
 import json
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-import yaml
-
 from scaler.facts.scripts import endpoint as script
-from scaler.gateways.kube import endpoint
 from scaler.gateways.ssh import SshResult
 from scaler.pki import bundles
 from scaler.pki.names import names_in
 from tests.fakes.certificates import CertifiedCluster, certificates_of
+from tests.fakes.control_plane import parse_yaml
 from tests.fakes.ssh import request_of
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from cryptography import x509
+
     from scaler.model.inventory import Cluster, Host
     from tests.fakes.control_plane import Machine
 
 CLIENTS = ("kubelet", "kube-proxy")
+
+
+def _server_in(kubeconfig: Path) -> str:
+    return str(parse_yaml(kubeconfig.read_text())["clusters"][0]["cluster"]["server"])
+
+
+@lru_cache
+def _names_of(certificate: x509.Certificate) -> set[str]:
+    return names_in(bundles.as_pem(certificate))
 
 
 class MovingCluster(CertifiedCluster):
@@ -34,11 +44,16 @@ class MovingCluster(CertifiedCluster):
         self.reloads = True
         self.forwards: dict[str, str] = {}
         self.proxied: set[str] = set()
-        self.variables = directory / "group_vars/all.yml"
-        self.variables.parent.mkdir()
-        vip = "vip: 10.0.0.100\n" * more.get("vip", False)
-        self.variables.write_text(f"api_endpoint: {more['api_endpoint']}\n{vip}")
+        self._has_variables = False
         super().__init__(directory, *new, **more)
+        self.variables = directory / "group_vars/all.yml"
+        self.variables.parent.mkdir(exist_ok=True)
+        with self.variables.open("a") as file:
+            file.write(f"api_endpoint: {self.settings.api_endpoint}\n")
+            if self.settings.vip:
+                file.write(f"vip: {self.settings.vip}\n")
+        self._has_variables = True
+        self.context.cluster = self._read()
 
     def servers(self, host: str) -> set[str]:
         """Return HOST:PORT of each server to which the running components of ``host`` connect."""
@@ -49,7 +64,7 @@ class MovingCluster(CertifiedCluster):
         return [name for name in self.services if any(map(self._unreached, self.servers(name)))]
 
     def served_names(self, master: str) -> set[str]:
-        return names_in(self._certificate(master))
+        return set(_names_of(self.loaded[master, "kube-apiserver"][0]))
 
     def power(self, name: str, *, on: bool) -> None:
         self.fakes.ssh.machines[name].unreachable = not on
@@ -69,11 +84,15 @@ class MovingCluster(CertifiedCluster):
 
     def _read(self) -> Cluster:
         cluster = super()._read()
-        values = {"vip": None, "masters_are_loadbalancers": False} | yaml.safe_load(self.variables.read_text())
+        if not self._has_variables:
+            return cluster
+        values = {"vip": None, "masters_are_loadbalancers": False} | parse_yaml(self.variables.read_text())
         return cluster.model_copy(update={"settings": cluster.settings.model_copy(update=values)})
 
     def _install_files(self, host: Host, shared: bytes) -> None:
         super()._install_files(host, shared)
+        if "kube-proxy" not in self.services[host.name]:
+            return
         server = self.settings.endpoint_for(host, master=host in self.context.cluster.masters)
         text = (self.place(host.name) / "kube-proxy.kubeconfig").read_text().replace("api:6443", server)
         for name in CLIENTS:
@@ -83,8 +102,7 @@ class MovingCluster(CertifiedCluster):
         super()._load(host, name)
         if name in CLIENTS:
             path = self.place(host) / f"{name}.kubeconfig"
-            server = yaml.load(path.read_text(), yaml.CSafeLoader)["clusters"][0]["cluster"]["server"]
-            self.machines[host].kubeconfigs[name] = (str(path), server)
+            self.machines[host].kubeconfigs[name] = (str(path), _server_in(path))
 
     def _masters_behind(self, server: str) -> list[str]:
         front = self.balancer_at(server)
@@ -92,7 +110,7 @@ class MovingCluster(CertifiedCluster):
         return [name for name, m in self.machines.items() if m.host.address in addresses and self.ready(m.host.address)]
 
     def _unreached(self, server: str) -> str:
-        server = server or endpoint.server_of(self.settings.admin_kubeconfig)
+        server = server or _server_in(self.settings.admin_kubeconfig).removeprefix("https://")
         masters, name = self._masters_behind(server), server.rpartition(":")[0]
         if any(name not in self.served_names(each) for each in masters):
             return f"certificate is not valid for {name}"
@@ -121,7 +139,9 @@ class MovingCluster(CertifiedCluster):
         with self._guard:
             if function == "read":
                 self._renew_lease(host.name)
-                paths = {name: [str(place / f"{name}.kubeconfig")] for name in CLIENTS}
+                paths = {
+                    name: [str(place / f"{name}.kubeconfig")] for name in CLIENTS if name in self.services[host.name]
+                }
                 services = self._read_host(host.name, str(place / "records"))["services"]
                 result = script.read_files(paths, str(place / "records")) | {"services": services}
             else:
@@ -132,6 +152,8 @@ class MovingCluster(CertifiedCluster):
         return SshResult(0, json.dumps(result), "")
 
     def _renew_lease(self, host: str) -> None:
+        if "kubelet" not in self.machines[host].kubeconfigs:
+            return
         server = self.machines[host].kubeconfigs["kubelet"][1].removeprefix("https://")
         if not self._unreached(server) and not (host in self.proxied and self.balancer_at(server)):
             self.fakes.kube.objects["Lease", "kube-node-lease", host] = {
