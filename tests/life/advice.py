@@ -19,7 +19,7 @@ DEPTH = 3
 _COMMAND = re.compile(r"(?<![\w/-])scaler ((?:[^;,()\n]|,(?=\S))*--cluster(?:[^;,()\n]|,(?=\S))*)")
 _ONLY_READS = re.compile(r"(status|verify|lint|runs (show|list)|certs list|kubectl .* (get|describe|logs))\b")
 _PLACEHOLDER = re.compile(r"\b[A-Z]{3,}\b")
-_OPTION = re.compile(r"--(?:allow-pending|allow-even|skip-unhealthy|allow-untested)\b")
+_OPTION = re.compile(r"--(?:allow-pending|allow-even|skip-unhealthy|allow-untested|dead-hosts [a-z0-9,]+)\b")
 _POWER_ON = re.compile(r"powered on|\b(start|bring|repair|fix|boot)\b|sshd|is running")
 _START = re.compile(r"\bstart (the|them|it)\b|systemctl (status|start|restart)|journalctl -u")
 _RUN = re.compile(r"\d{8}-\d{6}-\w{4}")
@@ -116,7 +116,8 @@ class Operator:
         for name, advice in result.later.items():
             for unit in re.findall(r"systemctl restart (\S+\.service)", advice):
                 self._site.restart(name, unit)
-            self._run_one(list(self._commands(advice)), depth)
+            for task in re.split(r"; (?!or |otherwise)", advice):
+                self._run_one(list(self._commands(task)), depth)
         if not result.code:
             return
         message, hint = result.error["message"], result.error["hint"]

@@ -14,7 +14,8 @@ from typer.testing import CliRunner
 
 from scaler import steps
 from scaler.cli.main import app
-from scaler.engine import lock
+from scaler.engine import journal, lock
+from functools import cache
 from scaler.engine.journal import Journal
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import Kube, resources
@@ -127,6 +128,8 @@ class Controller:
         patched.setattr(socket, "gethostname", lambda: self.name)
         patched.setattr(finish, "source_address", lambda _: "10.0.0.202")
         patched.setattr(lock, "orphans", SimpleNamespace(kill_orphans=list))
+        # Each command parses all journals of the life.
+        patched.setattr(journal, "_parse_event", cache(journal._parse_event))
         # Nothing happens between two polls, so a wait that fails need not poll hundreds of times.
         sleep = clock.sleep
         patched.setattr(clock, "sleep", lambda seconds: sleep(max(seconds, 2)))
@@ -141,9 +144,9 @@ class Controller:
         self._before(Kube, "_open", lambda _, method, path, *__, **___: method != "GET" and "/secrets" not in path)
         write = Journal.on_event
 
-        def on_event(journal: Journal, event: Event) -> None:
+        def on_event(own: Journal, event: Event) -> None:
             self._on_event(event)
-            write(journal, event)
+            write(own, event)
 
         self._patched.setattr(Journal, "on_event", on_event)
 

@@ -28,8 +28,8 @@ def weighted(**weights: int) -> st.SearchStrategy[str]:
     return st.sampled_from(names)
 
 
-# A position in a list that only the cluster's state determines, in percent. Larger numbers would depend on the modules
-# that are imported, from which Hypothesis takes constants.
+# A position in a list, in percent. With larger numbers a life would depend on the modules that are imported, from which
+# Hypothesis takes constants.
 PERCENT = st.sampled_from(range(100))
 EVENTS = weighted(nothing=10, host_dies=3, quorum_dies=1, hosts_return=1, node_is_deleted=2, other_controller=3)
 STRIKES = weighted(nothing=5, kill=4, host_dies=1)
@@ -42,7 +42,7 @@ def pick(options: Sequence[T], percent: int) -> T:
 
 
 class Choice(NamedTuple):
-    """The positions of a step's row in the table, of its line in that row, and of the host that something happens to."""
+    """The positions of a step's row in the table, of its line in that row, and of the host of its fault."""
 
     row: int
     line: int

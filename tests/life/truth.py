@@ -68,7 +68,7 @@ def _maintenance(cluster: LivingCluster, command: str, hosts: list[str], options
     groups = cluster.groups()
     nodes = [name for name in (*groups["masters"], *groups["workers"]) if name not in cluster.off]
     match command:
-        case "scale" if len(groups["workers"]) != int(options["workers"]):
+        case "scale" if len(cluster.kube.of("Node").keys() & groups["workers"]) != int(options["workers"]):
             yield f"the workers are {groups['workers']}"
         case "prefetch":
             yield from (f"{name} has no binaries" for name in hosts if name not in cluster.prefetched)
