@@ -124,9 +124,9 @@ versions: export RELEASES ?= 1.20 1.30 1.34 newest
 versions: $(BIN)/.installed packages
 	$(BIN)/python -m pytest tests/lab/test_versions.py -m long --durations=0
 
-## make soak    random faults between random changes, for MINUTES, from SEED (takes root)
+## make soak    random commands and faults on hosts, for MINUTES, from SEED; each seed has its own lab (takes root)
 soak: $(BIN)/.installed packages
-	$(BIN)/python -m tests.lab.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -u -m tests.lab.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
 
 ## make bench   measure and write docs/benchmarks.md; PART="start workers large masters network" ROUNDS=3 (takes root)
 bench: PACKAGES += vde-wirefilter vdeplug

@@ -1,8 +1,9 @@
-"""Random faults between random changes for as long as one likes: `make soak MINUTES=10 SEED=7`.
+"""A cluster's life on the lab's hosts, for as long as one likes: `make soak MINUTES=10 SEED=7`.
 
-After each change the fault is mended, the run resumed until it is through, and what must hold is looked at. The seed is
-printed first; the same seed makes the same changes and the same faults at the same events.
+It draws from the commands of ``tests/life``, strikes most of them with a fault, follows the advice as printed, and then
+judges the cluster. Each seed has a lab of its own, so two soaks can run side by side.
 """
+# ruff: noqa: T201 - the output is the story of the cluster
 
 from __future__ import annotations
 
@@ -10,17 +11,20 @@ import argparse
 import json
 import random
 import secrets
+import shutil
 import signal
 import tempfile
 import time
+from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.lab import lab
-from scaler.lab.tools import wait_until
-from tests.lab.conftest import Cluster, create_cluster, keep_labs
-from tests.lab.masters import Masters, members
+from tests.lab.conftest import keep_labs, running_cluster
+from tests.lab.judge import assert_cluster_works
+from tests.lab.soak_site import LabSite
 from tests.lab.writing import SELDOM, writing
+from tests.life.advice import Operator, Result, command_line
+from tests.life.commands import lines_of, possible_rows
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -28,169 +32,163 @@ if TYPE_CHECKING:
 
     Act = Callable[[], Any]
 
-NAME = "soak"
-UP = ("--vip", "--loadbalancers", "2", "--masters", "4", "--workers", "3")
-MASTERS, WORKERS = ("m1", "m2", "m3", "m4"), ("n1", "n2", "n3")
+UP = ("--vip", "--loadbalancers", "2", "--masters", "3", "--workers", "2")
 MIB = 1 << 20
-# How many events of the journal a fault waits for, at most: about as many as the change has of them.
-LATEST = {"add-node": 16, "remove-node": 14, "add-master": 46, "remove-master": 36}
-TRIES = 6
-KINDS = (
-    "the controller is killed",
-    "the controller is interrupted",
-    "a member is killed",
-    "a cable is pulled",
-    "a disk is full",
-    "a host reboots",
-)
-# A write that is under way through what dies may fail; that is the fault's own doing.
-MAY_FAIL = {"a member is killed": 5, "a host reboots": 40, "a cable is pulled": 40, "a disk is full": 40}
+# Each fault, with the number of writes that may fail because they are under way through what it strikes.
+FAULTS = {
+    "nothing happens": 0,
+    "the controller is killed": 0,
+    "the controller is interrupted": 0,
+    "a member is killed": 5,
+    "a cable is pulled": 40,
+    "a disk is full": 40,
+    "a host reboots": 40,
+}
+# A soak has too few rounds to leave these commands to chance: each has its turn once in ``CYCLE`` rounds.
+TURNS, CYCLE = {3: "restore --snapshot", 4: "upgrade"}, 7
+# A fault lasts for this many events of the run.
+FAULT_EVENTS = 3
 
 
-def dealt(chance: random.Random) -> Iterator[str]:
-    """Return kinds of faults without an end: each comes once before any comes again."""
+def deal_faults(chance: random.Random) -> Iterator[str]:
+    """Yield faults without an end: each comes once before any comes again."""
     while True:
-        yield from chance.sample(KINDS, len(KINDS))
+        yield from chance.sample(list(FAULTS), len(FAULTS))
 
 
-def fault(cluster: Cluster, chance: random.Random, process: Popen[str], busy: str, kind: str) -> tuple[Act, Act]:
-    """Return what makes a fault of this kind, on a host that chance picks, and what mends it.
+class Soak:
+    def __init__(self, site: LabSite, chance: random.Random) -> None:
+        self.site, self.cluster, self.chance = site, site.cluster, chance
+        self.rounds = 0
+        self._faults = deal_faults(chance)
 
-    ``busy`` is the host that the change is about.
-    """
-    standing = sorted(_standing(cluster))
-    host = cluster.hosts[chance.choice([*standing, busy])]
-    member = cluster.hosts[chance.choice(sorted(_masters(cluster)))]
-    acts: dict[str, tuple[Act, Act]] = {
-        "the controller is killed": (lambda: process.send_signal(signal.SIGKILL), lambda: None),
-        "the controller is interrupted": (lambda: process.send_signal(signal.SIGINT), lambda: None),
-        "a member is killed": (
-            lambda: member.exec(["systemctl", "kill", "--signal=KILL", "etcd.service"], check=False),
-            lambda: member.exec(["systemctl", "start", "etcd.service"], check=False),
-        ),
-        "a cable is pulled": (host.cut, host.mend),
-        "a disk is full": (lambda: host.fill(leave_bytes=30 * MIB), host.unfill),
-        "a host reboots": (host.reboot, host.power_on),
-    }
-    return acts[kind]
+    def play_round(self) -> None:
+        site = self.site
+        self.rounds += 1
+        print(f"--- round {self.rounds}")
+        site.write(f"round-{self.rounds}")
+        event = self._let_something_happen()
+        line, fault = self._draw_line(), next(self._faults)
+        if line.startswith("upgrade"):
+            site.fall_behind()
+        was_redundant = site.is_redundant()
+        # The writer needs one endpoint and one history from its start to its end.
+        writes = site.has_vip and not event and not line.startswith(("restore", "set-endpoint"))
+        writer = writing(self.cluster.where, f"soak-{secrets.token_hex(3)}", pace=SELDOM) if writes else nullcontext()
+        with writer as written:
+            self._recover(self._run_with_fault(line, fault))
+        if written:
+            assert not written.figures["lost"], written.figures
+            print(f"# {written.figures['written']} writes, of which {len(written.figures['failures'])} failed")
+        if written and was_redundant and site.is_redundant():
+            assert len(written.figures["failures"]) <= FAULTS[fault], written.figures
+        site.must_have_all_writes()
+        site.restock()
+        assert_cluster_works(self.cluster, seconds=180)
+        print("# the cluster works")
 
+    def _let_something_happen(self) -> str:
+        site, words = self.site, self.site.words()
+        event = self.chance.choice(["host", "quorum", "node", *[""] * 7])
+        if event == "host":
+            site.power_off(self.chance.choice(words["host"]))
+        elif event == "quorum":
+            for name in self.chance.sample(words["master"], len(words["master"]) - 1):
+                site.power_off(name)
+        elif event == "node":
+            site.run(f"kubectl --cluster {site.name} -- delete node {self.chance.choice(words['node'])}")
+        if self.chance.random() < 0.2:
+            site.change_controller()
+        return event
 
-def _masters(cluster: Cluster) -> set[str]:
-    return {name for name, node in cluster.nodes().items() if name.startswith("m") and node}
+    def _draw_line(self) -> str:
+        words, wanted = self.site.words(), TURNS.get(self.rounds % CYCLE, "")
+        rows = [row for row in possible_rows(words) if row.line.startswith(wanted)]
+        return self.chance.choice(lines_of(self.chance.choice(rows), words))
 
+    def _run_with_fault(self, line: str, fault: str) -> Result:
+        """Run a command, and let the fault happen when one of its steps begins."""
+        share, steps_ahead, events_since = self.chance.random(), -1, None
+        envelope: dict[str, Any] = {}
+        self.site.announce(line)
+        with self.cluster.start(*command_line(line, self.site.name, "jsonl")) as process:
+            strike, mend = self._acts(fault, process)
+            # A kill can cut the last line.
+            for event in (json.loads(text) for text in process.stdout or () if text.endswith("\n")):
+                if "exit_code" in event:
+                    envelope = event
+                elif events_since is not None:
+                    events_since += 1
+                    if events_since == FAULT_EVENTS:
+                        mend()
+                elif event.get("kind") == "run-started":
+                    self.site.lost.update(event["data"].get("dead", ()))
+                    steps_ahead = int(share * len(event["data"]["steps"]))
+                elif event.get("kind") == "step-intent":
+                    if steps_ahead == 0:
+                        print(f"    in step {event['step']}: {fault}")
+                        strike()
+                        events_since = 0
+                    steps_ahead -= 1
+        if events_since is not None and events_since < FAULT_EVENTS:
+            mend()
+        assert envelope or events_since is not None, f"exit code {process.returncode} without a result"
+        return self.site.record(Result(line, envelope))
 
-def _standing(cluster: Cluster) -> set[str]:
-    return set(cluster.nodes())
+    def _acts(self, fault: str, process: Popen[str]) -> tuple[Act, Act]:
+        """Return what makes the fault, and what mends it."""
+        words, hosts = self.site.words(), self.cluster.hosts
+        host = hosts[self.chance.choice([name for name in words["host"] if hosts[name].running])]
+        member = hosts[self.chance.choice(words["master"])]
+        print(f"    a fault would strike the host {host.name}, or the member {member.name}")
 
+        def kill_member() -> None:
+            # systemd starts it again, unless the run has stopped it.
+            if member.running:
+                member.exec(["systemctl", "kill", "--signal=KILL", "etcd.service"], check=False)
 
-def change(cluster: Cluster, chance: random.Random) -> tuple[str, ...]:
-    """Return a change that is possible now: the cluster has three or four masters and any number of workers."""
-    nodes = set(cluster.nodes())
-    masters, workers = sorted(nodes & set(MASTERS)), sorted(nodes & set(WORKERS))
-    possible: list[tuple[str, ...]] = [("add-node", name) for name in WORKERS if name not in workers]
-    possible += [("remove-node", name) for name in workers]
-    possible += [("add-master", name, "--allow-even") for name in MASTERS if name not in masters]
-    # Three stay, so that a fault of one does not take the quorum.
-    if len(masters) > 3:
-        possible += [("remove-master", name, "--allow-even") for name in masters]
-    return chance.choice(possible)
+        acts: dict[str, tuple[Act, Act]] = {
+            "nothing happens": (lambda: None, lambda: None),
+            "the controller is killed": (process.kill, lambda: None),
+            "the controller is interrupted": (lambda: process.send_signal(signal.SIGINT), lambda: None),
+            "a member is killed": (kill_member, lambda: None),
+            "a cable is pulled": (host.cut, host.mend),
+            "a disk is full": (lambda: host.fill(leave_bytes=30 * MIB), host.unfill),
+            "a host reboots": (host.reboot, host.power_on),
+        }
+        return acts[fault]
 
-
-def struck(cluster: Cluster, chance: random.Random, argv: tuple[str, ...], kind: str) -> str:
-    """Make a change, have a fault in the middle of it, make that good; return its kind, "" where none was met."""
-    when = chance.randrange(1, LATEST[argv[0]])
-    with cluster.start(*argv, "--cluster", NAME, "--yes", "--output", "jsonl") as process:
-        strike, mend = fault(cluster, chance, process, argv[1], kind)
-        assert process.stdout is not None
-        count, met = 0, ""
-        for line in process.stdout:
-            if "kind" not in json.loads(line):
-                continue
-            count += 1
-            if count == when:
-                met = kind
-                print(f"    event {when}: {kind}", flush=True)  # noqa: T201
-                strike()
-                if kind in {"a cable is pulled", "a disk is full"}:
-                    # For as long as a few more events, or the end of the run, take.
-                    for _ in range(3):
-                        process.stdout.readline()
-                    mend()
-    mend()
-    if not met:
-        print(f"    {count} events: through before {kind}", flush=True)  # noqa: T201
-    return met
-
-
-def finished(cluster: Cluster, argv: tuple[str, ...]) -> None:
-    """Resume what did not end until it has; the same command then finds nothing to do."""
-    found: dict[str, Any] = {}
-    for _ in range(TRIES):
-        code, found = cluster.change(*argv)
-        if code == 0:
-            break
-    else:
-        raise AssertionError(f"{' '.join(argv)} does not end: {json.dumps(found.get('error'))}")
-    code, found = cluster.change(*argv)
-    assert (code, found["data"]["changed"]) == (0, False), f"a second run changed something: {found}"
-
-
-def must_hold(cluster: Cluster) -> None:
-    """Look at what must hold after each change: no learner, every set equal, every node Ready, no run unfinished."""
-    last = ""
-
-    def healthy() -> bool:
-        nonlocal last
-        last = cluster.scaler("status", "--cluster", NAME, "--output", "json").out
-        return bool(last) and bool(json.loads(last)["ok"])
-
-    try:
-        wait_until(healthy, "status finds nothing wrong", timeout=90)
-    except Exception as e:
-        raise AssertionError(f"the cluster is not healthy: {last}") from e
-    assert not any(listing.get("isLearner") for listing in members(cluster, on=min(_masters(cluster))).values())
-    nodes, text = set(cluster.nodes()), cluster.inventory.read_text().split("standby:")[0]
-    listed = {name for name in (*MASTERS, *WORKERS) if f" {name}:" in text}
-    assert nodes == listed, f"nodes {sorted(nodes)}, inventory {sorted(listed)}"
-
-
-def soak(cluster: Cluster, chance: random.Random, seconds: float) -> int:
-    """Change and strike until the time is over; return how many changes were made."""
-    end, rounds, kinds = time.monotonic() + seconds, 0, dealt(chance)
-    while time.monotonic() < end:
-        rounds += 1
-        argv = change(cluster, chance)
-        print(f"{rounds}. {' '.join(argv)}", flush=True)  # noqa: T201
-        with writing(cluster.where, f"soak-{secrets.token_hex(3)}", pace=SELDOM) as written:
-            met = struck(cluster, chance, argv, next(kinds))
-            finished(cluster, argv)
-        must_hold(cluster)
-        assert not written.figures["lost"], written.figures
-        assert len(written.figures["failures"]) <= MAY_FAIL.get(met, 0), written.figures
-        figures = {key: written.figures[key] for key in ("written", "gap")}
-        print(f"    all holds: {json.dumps(figures)}, {len(written.figures['failures'])} failed", flush=True)  # noqa: T201
-        if argv[0].startswith("remove"):
-            cluster.fresh(argv[1])
-    return rounds
+    def _recover(self, result: Result) -> None:
+        """Follow the advice; an unfinished run may first get one of the table's commands for runs."""
+        site, takes_command = self.site, self.chance.random() < 0.5
+        if result.code != 0 and takes_command and (runs := site.status().data.get("runs")):
+            words = site.words() | {"run": [run["run"] for run in runs]}
+            row = self.chance.choice([row for row in possible_rows(words) if "{run}" in row.line])
+            result = site.run(lines_of(row, words)[-1])
+        status = Operator(site).recover(result)
+        assert status.code == 0, f"all advice was followed, but: {json.dumps(status.data.get('problems'), indent=1)}"
 
 
 def main() -> None:
     """Read the options, make the lab, soak."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, default=10.0)
-    parser.add_argument("--seed", type=int, default=None)
+    parser.add_argument("--seed", type=int, default=secrets.randbelow(1 << 16))
     options = parser.parse_args()
-    seed = options.seed if options.seed is not None else secrets.randbelow(1 << 16)
-    print(f"seed {seed} (again: make soak SEED={seed})", flush=True)  # noqa: T201
-    try:
-        with tempfile.TemporaryDirectory() as state:
-            cluster = create_cluster(NAME, Path(state), keep=keep_labs(), up=UP)
-            Masters(cluster).at(3)
-            rounds = soak(cluster, random.Random(seed), options.minutes * 60)  # noqa: S311 - replays, no secret
-    finally:
-        if not keep_labs():
-            lab.down(NAME)
-    print(f"{rounds} changes, seed {seed}: all held")  # noqa: T201
+    print(f"seed {options.seed} (again: make soak SEED={options.seed})")
+    # The journals and snapshots stay if the soak fails.
+    state = Path(tempfile.mkdtemp(prefix="soak-"))
+    print(f"state directories: {state}")
+    with running_cluster(f"soak{options.seed}", state / "first", keep=keep_labs(), up=UP) as cluster:
+        site = LabSite(cluster)
+        for line in ("add-node n1", "add-master m2 m3", "snapshot"):
+            assert site.run(line).code == 0
+        soak = Soak(site, random.Random(options.seed))  # noqa: S311 - replays, no secret
+        end = time.monotonic() + options.minutes * 60
+        while time.monotonic() < end:
+            soak.play_round()
+    shutil.rmtree(state)
+    print(f"{soak.rounds} rounds, seed {options.seed}: all held")
 
 
 if __name__ == "__main__":

@@ -109,6 +109,8 @@ class Controller:
                 kube.uncordon(kube.of("Node").keys() & names)
             case ["delete", "node", *names]:
                 kube.delete(resources.NODES, names)
+            case ["-n", namespace, "delete", "pod", "--ignore-not-found", *names]:
+                kube.delete(resources.PODS, names, namespace=namespace)
             case ["delete", "csr", *names]:
                 kube.delete(resources.CSRS, names)
             case ["certificate", "approve", name]:
