@@ -56,11 +56,13 @@ def restore(
 
     Start the etcd members that have their data; if they are too few, continue from the newest one; or go back to a
     snapshot. Only SSH is needed. The data is tested before anything stops, old data is kept, and lost hosts are fenced
-    and removed. After an interruption, run the same command again.
+    and removed. Nodes that no longer match their hosts are repaired. After an interruption, run the same command again.
+
+    Data that a quorum serves is replaced only with --snapshot.
 
     Exit code 0: the API is back. 3: an unknown host, or the snapshot is missing or of another cluster. 4: a host
-    neither answers nor is named with --dead-hosts. 5: etcd has quorum, and no snapshot is named. 8: the snapshot is
-    damaged. 9: a step failed.
+    neither answers nor is named with --dead-hosts, or cannot take the data. 5: etcd has quorum, and no snapshot is
+    named. 8: the snapshot is damaged. 9: a step failed.
     """
     with reporting("restore", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from scaler.app.restore.planning import RestoreRequest, prepare

@@ -69,6 +69,14 @@ class DnsDeployment(ApiObject):
             return PreviousDns.model_validate_json(self.metadata.annotations[PREVIOUS_ANNOTATION])
         return None
 
+    def why_behind(self, listed: str) -> str:
+        """Return why it needs an upgrade to the image ``listed`` in the inventory; empty if it does not."""
+        if self.previous:
+            return f"its upgrade from {self.previous.image} is unfinished"
+        if is_older(self.image, listed):
+            return f"it runs {self.image}, and the inventory has {listed}"
+        return ""
+
     @property
     def is_rolled_out(self) -> bool:
         """Whether all pods have the present template, and are available."""

@@ -32,6 +32,7 @@ class NodeHosts:
         for name, node in self._kube.of("Node").items():
             self._install(name, node["spec"]["podCIDR"])
         self._fakes.playbooks.installed.append(self._on_playbook)
+        self._fakes.playbooks.programs["worker_remove.yml"] = self._remove
         self._fakes.ssh.programs.insert(0, self._run)
         self._kube.pod_answers = self._answer_checks
         self._kube.kubelet_fails = lambda name: "" if self._runs(name) else "connection refused"
@@ -50,6 +51,13 @@ class NodeHosts:
             variables = self._fakes.playbooks.hosts[name].variables
             self._install(name, variables["node_pod_cidr"])
             self._fakes.ssh.machines[name].facts["receipt"] = variables["scaler_claim"]
+
+    def _remove(self, host: Host, *_: object) -> str:
+        self._fakes.playbooks.hosts.pop(host.name, None)
+        machine = self._fakes.ssh.machines[host.name]
+        machine.files.pop(_RECEIPT, None)
+        machine.facts.update(receipt={}, leftovers=[])
+        return ""
 
     def _runs(self, name: str) -> bool:
         return name in self.cidrs and not self._fakes.ssh.machines[name].unreachable

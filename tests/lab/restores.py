@@ -40,10 +40,16 @@ def kubeasz_cluster(home: Path, *up: str) -> Iterator[MovingCluster]:
     """Adopt three masters and the worker n1. No member has etcdutl, and the lab's store has it."""
     with foreign.adopted(LabLayout.kubeasz, home, ["--masters", "3", "--workers", "2", *up], []) as found:
         found.move_registry("n1")
-        for path in (cache_dir() / "store").glob("etcd/*/*/etcdutl"):
-            with (home / "prod" / "binaries.sha256").open("a") as manifest:
-                manifest.write(f"{sha256(path)}  {path.relative_to(cache_dir() / 'store')}\n")
+        allow_etcdutl(home / "prod")
         yield MovingCluster(Lab(foreign.NAME), home / "prod", found.environment)
+
+
+def allow_etcdutl(inventory: Path) -> None:
+    """Add the digests of the store's etcdutl to an adopted inventory."""
+    store = cache_dir() / "store"
+    with (inventory / "binaries.sha256").open("a") as manifest:
+        for path in store.glob("etcd/*/*/etcdutl"):
+            manifest.write(f"{sha256(path)}  {path.relative_to(store)}\n")
 
 
 def namespaces(cluster: MovingCluster) -> set[str]:

@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.lab import inventory
-from scaler.model.versions import parts, release
-from tests.lab.relabel import RELABEL
+from tests.lab.relabel import RELABEL, older_patch
 from tests.life.advice import Result, command_line
 from tests.life.commands import host_words
 
@@ -145,8 +144,7 @@ class LabSite:
     def fall_behind(self) -> None:
         """Let a scheduler and a kubelet report the previous patch, so that an upgrade needs no second release."""
         words, version = self.words(), self.cluster.kubernetes
-        digits = len(version.rpartition(".")[2])
-        older = f"{release(version)}.{parts(version)[2] - 1:0{digits}}"
+        older = older_patch(version)
         for name, component in ((words["master"][0], "kube-scheduler"), (words["node"][-1], "kubelet")):
             if not self.is_off(name):
                 print(f"# {component} on {name} has version {older}")

@@ -13,11 +13,12 @@ from scaler.gateways.local.store import cache_dir
 from scaler.lab import images, lab
 from scaler.lab.components import store
 from scaler.lab.components.versions import choose, table
-from scaler.model.versions import parts, release
+from scaler.model.versions import release
 from tests.lab.conftest import create_hosts
 from tests.lab.judge import assert_cluster_works
 from tests.lab.masters import equal, etcdctl
 from tests.lab.reboots import MASTERS, cordoned, is_ready, under_requests
+from tests.lab.relabel import RELABEL, older_patch
 from tests.lab.releases import extract, start, unfinished
 from tests.lab.writing import FULL, writing
 from tests.messages import naming
@@ -33,17 +34,6 @@ pytestmark = pytest.mark.lab
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "upgrade"
 NEWEST, PREVIOUS = table().newest["kubernetes"][:2]
 TARGET = choose({"kubernetes": NEWEST})
-# Arguments: a component, its version, and another one of the same length that it is to report.
-RELABEL = """
-import os, subprocess, sys
-name, old, new = sys.argv[1:]
-path = "/usr/local/bin/" + name
-with open(path, "rb") as binary, open(path + ".new", "wb") as copy:
-    copy.write(binary.read().replace(b"v" + old.encode(), b"v" + new.encode()))
-os.chmod(path + ".new", 0o755)
-os.replace(path + ".new", path)
-subprocess.check_call(["systemctl", "restart", name])
-"""
 ONLY_OLD = f"[Service]\nExecStartPre=/bin/sh -c '/usr/local/bin/kubelet --version | grep -q {PREVIOUS}'\n"
 LEFTOVERS = "find /var/lib/scaler /var/cache -name 'upgrade-*' -o -path '/var/cache/scaler*'"
 
@@ -52,10 +42,6 @@ def versions(cluster: Cluster, host: str, *names: str) -> set[str]:
     """Return the versions of the processes of these units."""
     script = 'for n; do /proc/$(systemctl show --value -p MainPID $n)/exe --version | grep -oE "[0-9]+\\.[0-9.]+" | head -1; done'  # noqa: E501
     return set(cluster.hosts[host].exec(["sh", "-c", script, "sh", *names]).out.split())
-
-
-def older_patch(version: str) -> str:
-    return f"{release(version)}.{parts(version)[2] - 1:0{len(version.rpartition('.')[2])}}"
 
 
 def assert_finished(cluster: Cluster, version: str = NEWEST) -> None:

@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 from concurrent.futures import Future
+from functools import cache
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -15,7 +16,6 @@ from typer.testing import CliRunner
 from scaler import steps
 from scaler.cli.main import app
 from scaler.engine import journal, lock
-from functools import cache
 from scaler.engine.journal import Journal
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import Kube, resources

@@ -45,14 +45,17 @@ def unmet(cluster: LivingCluster, line: str, result: Result) -> Iterator[str]:
     """Yield what ``line`` asked for and does not hold, although ``result`` has exit code 0."""
     command, *words = line.split()
     hosts = list(takewhile(lambda word: not word.startswith("--"), words))
-    options = dict(re.findall(r"--([\w-]+) ([^\s-]\S*)", line))
+    options = dict(re.findall(r"--([\w-]+)(?: ([^\s-]\S*))?", line))
     verb, _, role = command.partition("-")
     if role in GROUPS:
         found = _membership(cluster, verb, GROUPS[role], [options["name"]] if "name" in options else hosts)
     else:
         found = _maintenance(cluster, command, hosts, options)
-    # What the command has named as left for later is not claimed to hold.
-    yield from (fault for fault in found if result.later.keys().isdisjoint(fault.split()))
+    # What the command has named as skipped, or as left for later, is not claimed to hold.
+    excused = set(result.later)
+    if "skip-unhealthy" in options:
+        excused.update(warning.split()[0] for warning in result.data["plan"]["warnings"])
+    yield from (fault for fault in found if excused.isdisjoint(fault.split()))
 
 
 def _membership(cluster: LivingCluster, verb: str, group: str, hosts: list[str]) -> Iterator[str]:
@@ -79,7 +82,7 @@ def _maintenance(cluster: LivingCluster, command: str, hosts: list[str], options
             if "with" in options:
                 yield from _behind(cluster, groups["etcd"], ["etcd"], options["with"].removeprefix("etcd="))
         case "certs":
-            yield from _old_certificates(cluster, hosts[1:])
+            yield from _old_certificates(cluster, hosts[1:], all_are_due="all" in options)
         case "defrag":
             yield from (f"{member.name} is fragmented" for member in cluster.etcd.all if member.unused)
         case "set-endpoint":
@@ -99,12 +102,12 @@ def _behind(cluster: LivingCluster, hosts: Collection[str], components: Collecti
             yield f"{name} runs {sorted(versions)}"
 
 
-def _old_certificates(cluster: LivingCluster, hosts: Collection[str]) -> Iterator[str]:
+def _old_certificates(cluster: LivingCluster, hosts: Collection[str], *, all_are_due: bool) -> Iterator[str]:
     for name in hosts:
         loaded = cluster.loaded[name, "kube-proxy"]
         if loaded != certificates_of(cluster.place(name) / "kube-proxy.kubeconfig"):
             yield f"kube-proxy on {name} has not loaded its certificate"
-        if (name, "kube-proxy") not in cluster.restarts:
+        if all_are_due and (name, "kube-proxy") not in cluster.restarts:
             yield f"kube-proxy on {name} has its first certificate"
 
 

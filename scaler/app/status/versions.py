@@ -25,7 +25,8 @@ def find_behind(cluster: Cluster, status: Status, system: Iterable[dict[str, Any
     for node in status.nodes or ():
         if node.name not in foreign and not node.deleting and (reason := _why_behind(node, newest, cluster.settings)):
             nodes[node.name] = reason
-    dns = _why_dns_is_behind(system, cluster.settings)
+    deployment = coredns.find_own(system, cluster.settings)
+    dns = deployment.why_behind(cluster.settings.coredns_image) if deployment else ""
     if not (nodes or dns or len(servers) > 1):
         return None
     return Behind(nodes=nodes, dns=dns, next=_advice(cluster, newest))
@@ -39,15 +40,6 @@ def _why_behind(node: NodeSnapshot, kubernetes: str, settings: Settings) -> str:
     is_own = runtime == "containerd" and settings.runtime_source == "store" and not settings.adopted
     if is_own and parts(version) and parts(version) < parts(listed):
         return f"containerd {version} is older than the inventory's {listed}"
-    return ""
-
-
-def _why_dns_is_behind(system: Iterable[dict[str, Any]], settings: Settings) -> str:
-    deployment = coredns.find_own(system, settings)
-    if deployment and deployment.previous:
-        return f"its upgrade from {deployment.previous.image} is unfinished"
-    if deployment and coredns.is_older(deployment.image, settings.coredns_image):
-        return f"it runs {deployment.image}, and the inventory has {settings.coredns_image}"
     return ""
 
 

@@ -193,7 +193,8 @@ class _Planner:
     def _why_node_is_unhealthy(self, name: str) -> Iterator[str]:
         node, found = self.state.node(name), self.found[name]
         if node is None:
-            yield "its Node is not found"
+            command = "add-master" if name in self.serving else "add-node"
+            yield f"its Node is not found; to create it: scaler {command} {name}"
         elif node.status.info.machine_id not in {"", found.machine_id}:
             yield f"the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
         elif run := node.metadata.annotations.get(RUN_ANNOTATION):

@@ -18,6 +18,7 @@ from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.restore import addresses, traffic
 from scaler.steps.restore.data import Paths, restore_of, run_script
 from scaler.steps.restore.nodes import REPAIRED, join_command, leave_cordoned
+from scaler.steps.upgrade import dns
 from scaler.steps.workers.one_pod import start_pod
 
 if TYPE_CHECKING:
@@ -96,7 +97,7 @@ class FinishRestore(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Compare the Nodes with the inventory, then record the end of the restore on each member."""
         restore = restore_of(context)
-        differences = [*_node_differences(context), *_member_differences(context)]
+        differences = [*_node_differences(context), *_member_differences(context), *_dns_differences(context)]
         if context.plan.batches("renews-pod-addresses"):
             differences += addresses.unrecorded_pods(context)
         for name, advice in differences:
@@ -127,6 +128,13 @@ def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
             yield name, f"the data has its Node cordoned by an unfinished join: {join_command(context, name)}"
         elif LEAVING_ANNOTATION in node.metadata.annotations:
             yield name, f"the data has its Node cordoned by an unfinished run: scaler kubectl -- uncordon {name}"
+
+
+def _dns_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+    settings = context.cluster.settings
+    deployment = dns.read_own(context.kube, settings)
+    if deployment and (why := deployment.why_behind(settings.coredns_image)):
+        yield "CoreDNS", f"{why}: scaler upgrade --to {settings.kubernetes_version} --control-plane-only"
 
 
 def _member_differences(context: StepContext) -> Iterator[tuple[str, str]]:

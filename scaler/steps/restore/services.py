@@ -13,9 +13,9 @@ from scaler.plan import restore_data
 from scaler.plan.quorum import quorum
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
-from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import client_url, converge, data_difference
+from scaler.steps.restore.api_servers import start_api_server
 from scaler.steps.restore.data import PROOFS, PROVE_DATA, STAGE_DATA, restore_of, run_script
 from scaler.steps.restore.fence import must_be_silent
 from scaler.steps.restore.guard import must_be_replaceable
@@ -170,18 +170,14 @@ class StartMembers(FixedDescription, NoUndo):
 class StartMasters(FixedDescription, NoUndo):
     """Ensure that the API servers are ready, and that the controllers run."""
 
-    title = "Start the API servers and controllers"
-    description = ("Start each API server, wait until it is ready, then start its controller manager and scheduler.",)
+    title = "Start the controllers"
+    description = ("Start each master's controller manager and scheduler, once its API server is ready.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the units that do not run."""
 
         def start(host: Host) -> None:
-            try:
-                units.start(context, host, APISERVER)
-            except StepError as e:
-                raise StepError(e.message + units.log_excerpt(context, host, APISERVER)) from e
-            must_be_ready(context, host)
+            start_api_server(context, host)
             units.start(context, host, *CONTROLLERS)
 
         context.masters[:] = hosts

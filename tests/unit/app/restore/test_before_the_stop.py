@@ -12,6 +12,7 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from scaler.model.etcd import Alarm
+from tests.fakes.control_plane import ETCD
 from tests.fakes.etcd import FakeMember
 from tests.fakes.restore import ENCRYPTION
 from tests.messages import naming
@@ -110,3 +111,13 @@ def test_a_worker_at_the_address_of_a_member_is_not_taken_for_a_lost_host(build:
     assert run("restore", "--dead", "m2,m3,w2", code=4)["message"] == naming("w2", "SSH")
     run("restore", "--dead", "m2,m3")
     assert (cluster.groups()["workers"], "w2" in cluster.kube.of("Node")) == (["w1", "w2"], True)
+
+
+def test_an_etcd_that_panics_on_a_learner_in_its_log_is_named_before_the_stop(build: Build) -> None:
+    cluster = build()
+    cluster.version = "3.4.13"
+    cluster.fails["etcd"] = "panic: unknown ConfChange Type"
+    cluster.power_off("m2", "m3")
+    error = run("restore", "--dead", "m2,m3", code=9)
+    assert f"{error['message']}\n{error['hint']}" == naming("learner", "3.4.14")
+    assert (ETCD in cluster.machines["m1"].units, cluster.old_data("m1")) == (True, [])

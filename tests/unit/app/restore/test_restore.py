@@ -166,7 +166,8 @@ def test_the_lease_and_the_journals_of_a_snapshot_block_nothing(build: Build) ->
     del cluster.kube.objects["Lease", "kube-system", "scaler"]
     run("remove-node", "w4")
     cluster.fakes.clock.sleep(5)
-    assert run("restore", "--snapshot", snapshot)["later"] == {"w4": naming("delete node w4")}
+    assert run("restore", "--snapshot", snapshot)["later"] == {}
+    assert "w4" not in cluster.kube.of("Node")
     assert old not in journals.list_stored(cluster.kube)
     assert_serves(cluster, ["m1", "m2", "m3"])
     run("add-node", "w5")

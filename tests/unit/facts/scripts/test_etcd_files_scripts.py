@@ -12,7 +12,7 @@ import pytest
 from scaler.errors import IntegrityError
 from scaler.facts import snapshots
 from scaler.facts.scripts.etcd.database import raise_revision, summarize
-from scaler.facts.scripts.etcd.log import commit_all, read_log
+from scaler.facts.scripts.etcd.log import commit_all, known_to_raft, read_log
 from scaler.model.etcd_data import DataSummary
 from tests.fakes import etcd_files
 from tests.fakes.etcd_files import PAGE, message, write_log
@@ -102,3 +102,14 @@ def test_a_damaged_log_is_read_or_refused(tmp_path: Path) -> None:
             log = read_log(str(tmp_path))
             assert (log.term, log.last_index) in {(0, 0), *ENTRIES}
             commit_all(log)
+
+
+def test_a_damaged_raft_snapshot_adds_no_member_and_leaves_one(tmp_path: Path) -> None:
+    whole = message(1, message(b"data", message(message(0xA, 0xB), 9, 2)))
+    path, listed = tmp_path / f"{2:016x}-{9:016x}.snap", {0xA, 0xB, 0xC}
+    write_log(tmp_path, b"".join(FRAMES))
+    path.write_bytes(whole)
+    assert known_to_raft(listed, str(tmp_path), str(tmp_path)) == {0xA, 0xB}
+    for content in mutations(whole, range(len(whole)), 600):
+        path.write_bytes(content)
+        assert set() < known_to_raft(listed, str(tmp_path), str(tmp_path)) <= listed

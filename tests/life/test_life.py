@@ -1,0 +1,60 @@
+"""Any command after any other, on the fakes. A failure prints the story of its life."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler.app.restore import earlier
+from scaler.plan.catalog.changes import HOST_CHANGES
+from scaler.steps.restore import nodes, services, traffic
+from tests.life.commands import TABLE
+from tests.life.machine import live
+
+if TYPE_CHECKING:
+    from scaler.app.restore.survey import HostSurvey
+    from scaler.model.etcd_data import Restore
+    from scaler.model.inventory import Cluster
+
+SEEDS = range(1, 201)
+
+
+def test_each_change_of_a_self_managed_cluster_can_be_drawn() -> None:
+    # An upgrade runs this change itself, if it was killed while the API was down.
+    assert {row.change for row in TABLE if row.change} == HOST_CHANGES.keys() - {"recover-upgrade"}
+
+
+@pytest.mark.sampled(every=40)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_life_keeps_its_writes_and_ends_healthy(seed: int) -> None:
+    assert live(seed).status().code == 0
+
+
+def live_all() -> None:
+    for seed in SEEDS:
+        live(seed)
+
+
+@pytest.mark.long
+def test_a_life_finds_a_restore_that_continues_over_newer_data(monkeypatch: pytest.MonkeyPatch) -> None:
+    phase = earlier._phase
+
+    def trust_the_records(cluster: Cluster, restore: Restore, found: HostSurvey) -> str:
+        members = found.members.values()
+        if all(files.has_record_of(restore) for files in members) and any(files.awaits_swap for files in members):
+            return "staged"
+        return phase(cluster, restore, found)
+
+    monkeypatch.setattr(earlier, "_phase", trust_the_records)
+    monkeypatch.setattr(services, "_must_still_be_safe", lambda *_: None)
+    with pytest.raises(AssertionError, match=r"no plan said so, but write-\d+ is lost"):
+        live_all()
+
+
+@pytest.mark.long
+def test_a_life_finds_a_restore_that_compares_nodes_by_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(nodes.RepairNodes, "apply", lambda *_: {})
+    monkeypatch.setattr(traffic, "send_traffic", lambda *_: "")
+    with pytest.raises(AssertionError, match="is schedulable, and its pods have no network"):
+        live_all()
