@@ -96,7 +96,8 @@ def renew(
 
     If certificates have expired and the API does not answer, this command recovers the cluster over SSH.
 
-    Exit code 0: all that is due is renewed, or nothing is. 2: a certificate that ends soon had to be left.
+    Exit code 0: all that is due is renewed, or nothing is. 2: a certificate that ends soon had to be left, or a host
+    that you named was not read.
     """
     with reporting("certs renew", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from datetime import timedelta
@@ -120,7 +121,8 @@ def renew(
             )
             wanted = use_case.prepare(session, hosts or (), options, progress=report.say)
             run = change_of(report).perform(session, wanted)
-            left = None if plan else use_case.error(wanted, options, session.cluster, session.clock.now())
+            now = session.clock.now()
+            left = None if plan else use_case.error(wanted, options, session.cluster, now, named=bool(hosts))
             show = partial(outcome.show, run, verbose=verbose)
             report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}) or left)
 

@@ -265,6 +265,8 @@ def _nodes(status: Status) -> Iterator[Problem]:
             advice = "run there: journalctl -u kubelet -n 50"
             if node.name in status.not_moved:
                 advice = f"move it to the new endpoint: scaler set-endpoint --address {status.endpoint}; or {advice}"
+            if node.name not in masters and node.name not in status.foreign_nodes:
+                advice += f"; if it is permanently lost: scaler remove-node {node.name} --dead"
             yield Problem(
                 node=node.name,
                 kind="not ready",

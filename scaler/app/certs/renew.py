@@ -74,11 +74,14 @@ def replan(session: Session, intended: Plan, *, progress: Callable[[str], None])
     return _plan(session, hosts, options, progress, named=True)
 
 
-def error(plan: Plan, options: RenewalOptions, cluster: Cluster, now: datetime) -> ScalerError | None:
-    """Return an error if a certificate that ends soon stays, or if a host of the control plane was not read."""
+def error(
+    plan: Plan, options: RenewalOptions, cluster: Cluster, now: datetime, *, named: bool = False
+) -> ScalerError | None:
+    """Return an error if a certificate that ends soon stays, or if a master, member or ``named`` host was not read."""
     renewal = plan.renewal or Renewal()
     urgent = [each.host for each in renewal.left if each.ends < now + options.within]
-    unread = [host.name for host in etcd_and_masters(cluster) if host.name in renewal.away]
+    control_plane = {host.name for host in etcd_and_masters(cluster)}
+    unread = [name for name in renewal.away if named or name in control_plane]
     if not urgent and not unread:
         return None
     return PartialError(

@@ -144,4 +144,6 @@ def _obsolete(deleted: set[str], local: Sequence[Run]) -> set[str]:
     if not deleted:
         return set()
     kept = prune.related_to({run.name for run in local if not run.is_copy}, local)
+    # Only a restore deletes an unfinished journal: the snapshot has the beginning of a run that has ended since.
+    kept -= {run.name for run in history.unfinished(local) if run.is_copy}
     return deleted - kept

@@ -16,7 +16,7 @@ from tests.certificates import with_end
 from tests.fakes.certificates import CertifiedCluster, certificates_of
 from tests.fakes.kubelets import serving_spec
 from tests.messages import naming
-from tests.unit.cli.commands import invoke_cli, opened
+from tests.unit.cli.commands import invoke_cli, opened, run_json
 from tests.unit.cli.renewals import must_be_renewed, renew, run
 from tests.unit.engine.faults import KilledError
 
@@ -160,6 +160,12 @@ def test_a_worker_that_is_off_is_named_and_gets_the_new_ca_later(build: Build) -
     cluster.fakes.ssh.machines["w1"].unreachable = False
     assert {each["host"] for each in renew()["renewed"]} == {"w1"}
     must_be_renewed(cluster)
+
+
+def test_a_named_worker_that_is_off_is_no_success(build: Build) -> None:
+    build().fakes.ssh.machines["w1"].unreachable = True
+    result = run_json("certs", "renew", "w1", "--all", "--yes")
+    assert (result["exit_code"], result["error"]["message"]) == (2, naming("w1"))
 
 
 def test_a_worker_that_is_lost_during_the_run_blocks_nothing(build: Build) -> None:

@@ -41,9 +41,7 @@ def test_an_object_that_cannot_be_changed_is_named(build: Build) -> None:
 
 
 def test_a_coredns_from_before_an_upgrade_is_named(build: Build) -> None:
-    cluster = build()
-    with (cluster.directory / "group_vars/all.yml").open("a") as variables:
-        variables.write("coredns_image: registry.example.com/coredns:1.14.6\n")
+    cluster = build(coredns_image="registry.example.com/coredns:1.14.6")
     containers = [{"name": "coredns", "image": "registry.example.com/coredns:1.12.0"}]
     deployment = cluster.kube.add(
         "Deployment", "coredns", "kube-system", spec={"template": {"spec": {"containers": containers}}}
@@ -75,6 +73,7 @@ def test_only_pods_whose_addresses_are_free_or_another_pods_restart(cluster: Res
 
 def test_a_pod_that_keeps_an_unrecorded_address_is_named(cluster: RestorableCluster) -> None:
     NodeHosts(cluster)
-    cluster.kube.add_pod("p1", "w1")["status"]["podIPs"] = [{"ip": "10.244.9.7"}]
+    cluster.kube.add_pod("p1", "w1")
+    cluster.kube.pod_statuses["p1"] = {"phase": "Running", "podIPs": [{"ip": "10.244.9.7"}]}
     later = run("restore", "--snapshot", save(cluster))["later"]
     assert later == {"Pod default/p1": naming("10.244.9.7", "delete pod p1")}
