@@ -129,7 +129,7 @@ def test_a_directory_on_another_disk_stays_there(build: Build, stack: ExitStack,
     else:
         path.mkdir()
         subprocess.run(["mount", "--bind", disk, path], check=True)
-        stack.callback(subprocess.run, ["umount", "--lazy", path], check=True)
+        stack.callback(subprocess.run, ["umount", "--lazy", str(path)], check=True)
     run("restore", "--snapshot", snapshot)
     assert_restored(cluster, "m1")
     assert path.samefile(disk)

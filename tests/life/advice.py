@@ -103,7 +103,7 @@ class Operator:
             return True
         # An unfinished run explains other problems, so it comes first.
         problems = sorted(problems, key=lambda problem: "scaler runs resume" not in problem["next"])
-        commands = []
+        commands: list[str] = []
         for problem in problems:
             commands += self._commands(problem["next"])
         if all(self._tries(command) for command in commands):

@@ -134,5 +134,5 @@ def live(number: int) -> Life:
             machines.append(ClusterLife(stack))
             return machines[-1]
 
-        run_state_machine_as_test(begin, settings=once, _min_steps=1 + STEPS)  # type: ignore[no-untyped-call]
+        run_state_machine_as_test(begin, settings=once, _min_steps=1 + STEPS)  # type: ignore[arg-type]
     return machines[-1].life

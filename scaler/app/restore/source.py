@@ -98,8 +98,8 @@ def _member_warnings(survey: HostSurvey) -> Iterator[str]:
             )
     for each in survey.outsiders:
         written = f", last written on {each.data.written:%Y-%m-%d %H:%M:%S} UTC" if each.data.written else ""
-        state = f"at revision {each.data.revision}{written}"
-        yield f"{each.name} has the data of another etcd cluster, {state}; it is not used"
+        position = f"at revision {each.data.revision}{written}"
+        yield f"{each.name} has the data of another etcd cluster, {position}; it is not used"
 
 
 def _snapshot_hint(cluster: Cluster) -> str:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 def wait_for_repaired(context: StepContext) -> None:
     """Wait until the repaired nodes can run pods; the others stay cordoned."""
-    names = list(context[REPAIRED])
+    names = [*context[REPAIRED]]
 
     def unusable() -> Failures:
         one_pod.approve_requests(context, names)
@@ -68,7 +68,7 @@ def _test(context: StepContext, names: Sequence[str], suffix: str) -> Failures:
 
 def uncordon_repaired(context: StepContext) -> None:
     """End the repair of the nodes; a cordon that people had set stays."""
-    if names := list(context[REPAIRED]):
+    if names := [*context[REPAIRED]]:
         context.kube.uncordon(node.name for node in kube.nodes(context.kube, names) if not was_cordoned(node))
         context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         # The restored DNS pods, and those that replaced lost ones, could not use these nodes.
