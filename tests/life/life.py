@@ -182,6 +182,8 @@ class Life:
 
     def delete_node(self, name: str) -> None:
         self.run(f"kubectl -- delete node {name}")
+        # A resumed run finishes with the hosts that it chose; it does not count the workers again.
+        self._request = {run: line for run, line in self._request.items() if not line.startswith("scale ")}
 
     def change_controller(self) -> None:
         self.controller.use("second" if self.controller.name == "first" else "first")
