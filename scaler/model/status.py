@@ -271,7 +271,7 @@ class Status(AliasedValue):
     """The whole snapshot; ``hosts`` has the SSH error of each queried host, empty if it answered.
 
     ``unauthorized`` is the kubeconfig whose credentials the API servers reject. ``repairs`` has, for those of the
-    ``differences`` that add-master repairs, the masters to give it.
+    ``differences`` that a command repairs, the advice.
     """
 
     cluster: str
@@ -308,7 +308,7 @@ class Status(AliasedValue):
     workloads: tuple[WorkloadSnapshot, ...] = ()
     certificates: tuple[CertificateSnapshot, ...] = ()
     differences: tuple[str, ...] = ()
-    repairs: dict[str, tuple[str, ...]] = Field(default={}, exclude=True)
+    repairs: dict[str, str] = Field(default={}, exclude=True)
     api_clients: tuple[ApiClient, ...] = ()
     installer: InstallerMismatch | None = None
     cni_etcd_list: EtcdListMismatch | None = Field(default=None, exclude_if=lambda value: value is None)

@@ -467,11 +467,10 @@ def _services(status: Status) -> Iterator[Problem]:
 
 def _membership(status: Status) -> Iterator[Problem]:
     for difference in status.differences:
-        masters = " ".join(status.repairs.get(difference, ()))
         otherwise = "finish an unfinished run (scaler runs list), or correct the inventory or the cluster"
         yield Problem(
             message=f"control-plane membership is inconsistent: {difference}",
-            next=f"repair it: scaler add-master {masters}" if masters else otherwise,
+            next=status.repairs.get(difference, otherwise),
         )
 
 

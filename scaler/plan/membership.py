@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.model.etcd import Member
 
@@ -62,6 +62,12 @@ class MembershipTable(Value):
         """Return the hosts of all rows of ``kind``."""
         return {host for row in self.rows if row.kind is kind for host in row.hosts}
 
+    def without_vote(self, listed: Collection[str]) -> list[str]:
+        """Return the ``listed`` members that etcd no longer has, as after half a removal; none if it was not read."""
+        voters = self.hosts_of(RowKind.VOTERS)
+        # A voting member that is not listed may be one of them, at another address.
+        return sorted(set(listed) - voters) if voters and voters <= set(listed) else []
+
     @property
     def hosts(self) -> tuple[str, ...]:
         """Return the hosts of all rows, in order of first appearance."""
@@ -113,6 +119,12 @@ def table(
         rows.append(MembershipRow(title="control-plane Nodes", hosts=_unique(nodes), kind=RowKind.NODES))
     rows += [] if serving is None else [listed]
     return MembershipTable(rows=tuple(rows), learners=sum(m.learner for m in members))
+
+
+def removal_advice(names: Sequence[str], *, on_masters: bool) -> str:
+    """Return the advice for members that only the inventory still has."""
+    command = "remove-master" if on_masters else "remove-etcd"
+    return f"etcd no longer has {_list(names)}; finish the removal: scaler {command} {' '.join(names)} --allow-even"
 
 
 def _unique(names: Iterable[str]) -> tuple[str, ...]:

@@ -25,3 +25,12 @@ def test_status_names_the_removal_of_a_lost_worker_after_a_rollback() -> None:
         (run,) = life.status().data["runs"]
         life.recover(life.run(f"runs rollback {run['run']}"))
         assert "w1" not in life.words()["worker"]
+
+
+def test_a_missing_node_and_an_abandoned_removal_do_not_block_each_other() -> None:
+    with living() as life:
+        life.kill("remove-master m3 --allow-even", Moment("nodes_deleted", 1))
+        life.give_up()
+        life.delete_node("m2")
+        life.recover()
+        assert life.words()["master"] == ["m1", "m2"]

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
-    from scaler.plan.membership import MembershipRow
+    from scaler.plan.membership import MembershipRow, MembershipTable
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
@@ -50,6 +50,8 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         table = membership.inspect(context, everywhere=False, configured=True)
         others = tuple(row for row in table.rows if row.kind not in member_lists.KINDS)
         if change == "add-master":
+            if only_nodes := _plan_nodes_before_removal(session, table, hosts, progress):
+                return only_nodes
             # A missing Node is repaired below, or by a later command if its master is not among the hosts.
             masters = {master.name for master in cluster.masters}
             others = tuple(row for row in others if row.kind is not RowKind.NODES or set(row.hosts) - masters)
@@ -73,6 +75,19 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     plan = etcd_clients.add_to_plan(session, plan)
     plan = plan.model_copy(update={"hosts": () if plan.empty else tuple(hosts), "skipped": session.skipped_balancers})
     return balancer_files.add_to_plan(session.context(plan), session.ssh)
+
+
+def _plan_nodes_before_removal(
+    session: Session, table: MembershipTable, hosts: Sequence[Host], progress: Callable[[str], None]
+) -> Plan | None:
+    """Return a plan for the Nodes alone if another member is half removed: its removal needs these Nodes first."""
+    cluster = session.cluster
+    removed = table.without_vote([host.name for host in cluster.etcd])
+    if not removed or any(host.name in removed for host in hosts):
+        return None
+    plan = member_lists.plan("add-master", cluster, hosts, [], all_ready=False, later=[])
+    plan = master_nodes.add_to_plan(session, plan, hosts, progress)
+    return None if plan.empty else plan.model_copy(update={"hosts": tuple(hosts)})
 
 
 def _read_backends(context: StepContext, down: Collection[str]) -> Iterator[MembershipRow]:

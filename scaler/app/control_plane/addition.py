@@ -16,7 +16,7 @@ from scaler.gateways.parallel import Threads
 from scaler.model import versions
 from scaler.plan import etcd_versions
 from scaler.plan.catalog.changes import ADD_COMMANDS
-from scaler.plan.membership import RowKind
+from scaler.plan.membership import RowKind, removal_advice
 from scaler.plan.recipes.add_master import MasterBuild
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
@@ -206,6 +206,8 @@ def check_membership(
             problems.append(f"{row.title}: {', '.join(lacking)} is missing")
             if row.kind is RowKind.NODES and len(problems) == 1:
                 hint = f"repair the Node first: scaler add-master {' '.join(lacking)}"
+    if set(removed := table.without_vote(wanted[True])) - set(leaving):
+        hint = removal_advice(removed, on_masters=cluster.own_etcd)
     if problems:
         raise PreflightError(
             "the cluster does not match its inventory:\n" + "\n".join(problems),

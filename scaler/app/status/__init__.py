@@ -201,7 +201,7 @@ def _combine(
         workloads=() if system is None else status_api.workloads(system),
         certificates=certificates,
         differences=tuple(table.differences()),
-        repairs=_repairs(cluster, table),
+        repairs=_membership_advice(cluster, table),
         cni_etcd_list=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
         missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
@@ -320,6 +320,16 @@ def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> Etcd
     refused = command in cluster.settings.refused_commands or down or urls != set(listed.values())
     advice = found.manual_update(urls) if found.obstacle or refused else f"repair it: scaler {command} {host.name}"
     return EtcdListMismatch(message=difference, next=advice, has_healthy_member=found.reaches(urls - down))
+
+
+def _membership_advice(cluster: Cluster, table: membership.MembershipTable) -> dict[str, str]:
+    """Return the next step for each difference that a command repairs."""
+    removed = table.without_vote([host.name for host in cluster.etcd])
+    # The list of a minority may be that of a member which was emptied, and has founded another cluster.
+    if 0 < len(removed) < len(cluster.etcd) / 2:
+        return dict.fromkeys(table.differences(), membership.removal_advice(removed, on_masters=cluster.own_etcd))
+    repairs = _repairs(cluster, table)
+    return {difference: f"repair it: scaler add-master {' '.join(names)}" for difference, names in repairs.items()}
 
 
 def _repairs(cluster: Cluster, table: membership.MembershipTable) -> dict[str, tuple[str, ...]]:
