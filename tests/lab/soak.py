@@ -71,6 +71,8 @@ class Soak:
         line, fault = self._draw_line(), next(self._faults)
         if line.startswith("upgrade"):
             site.fall_behind()
+        if event == "host" and "--dead" in line.split():
+            site.wait_until_loss_is_noticed()
         was_redundant = site.is_redundant()
         # The writer needs one endpoint and one history from its start to its end.
         writes = site.has_vip and not event and not line.startswith(("restore", "set-endpoint"))

@@ -112,6 +112,11 @@ class LabSite:
         print(f"# {name} dies")
         self.cluster.hosts[name].kill()
 
+    def wait_until_loss_is_noticed(self) -> None:
+        """Wait until no Node of a host that is off is Ready; without the API, this fails at once."""
+        for name in filter(self.is_off, self.words()["node"]):
+            self.run(f"kubectl --cluster {self.name} -- wait --for=condition=Ready=Unknown --timeout=2m node/{name}")
+
     def bring_back(self, name: str) -> bool:
         if not self.is_off(name) or name in self.lost:
             return False

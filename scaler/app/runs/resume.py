@@ -64,7 +64,10 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
     hosts = [current(session.cluster, host) for host in intended.hosts if host.name not in others]
     if not hosts and intended.hosts:
         later = sorted(set(others.values()))
-        raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=f"scaler runs show {later[-1]}")
+        hint = f"scaler runs show {later[-1]}"
+        if any(other.name == later[-1] for other in history.unfinished(all_runs)):
+            hint += f"; then continue that run: scaler runs resume {later[-1]}"
+        raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=hint)
     session.prepare |= bool(prepare_hosts.planned(intended))
     if not intended.kind.replan:
         raise InputError(

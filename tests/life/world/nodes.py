@@ -89,7 +89,9 @@ class Nodes:
             if ("Pod", "site", f"logs-{name}") not in self._kube.objects:
                 self._kube.add_pod(f"logs-{name}", name, "DaemonSet/logs", namespace="site")
         for pod in self._kube._all("Pod"):
-            if pod["spec"].get("nodeName") not in {None, "", *nodes}:
+            name = pod["spec"].get("nodeName")
+            is_orphaned = name and name not in nodes
+            if is_orphaned or (name in reporting and "deletionTimestamp" in pod["metadata"]):
                 self._kube._ended(pod)
 
     def answer(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
