@@ -114,6 +114,8 @@ class Operator:
 
     def _follow(self, result: Result, depth: int) -> None:
         for name, advice in result.later.items():
+            if "powered on" in advice:
+                self._site.bring_back(name)
             for unit in re.findall(r"systemctl restart (\S+\.service)", advice):
                 self._site.restart(name, unit)
             for task in re.split(r"; (?!or |otherwise)", advice):

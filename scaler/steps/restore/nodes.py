@@ -205,7 +205,7 @@ class _NodeRepairs:
                 context.postpone(name, f"{why}; once it answers: {join_command(context, name)}")
             return
         if name in self.survey.errors:
-            leave_cordoned(context, {name: f"its host cannot be read: {self.survey.errors[name]}"})
+            leave_cordoned(context, {name: f"{self.survey.errors[name]}; check that it is powered on"})
         elif repair.conflict:
             leave_cordoned(context, {name: f"its host uses the pod CIDR {entry.cidrs[0]}, which its Node cannot get"})
         else:
