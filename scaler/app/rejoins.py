@@ -63,7 +63,8 @@ class RejoinFinder:
             stale = stale or self._stray_pods(node)
         else:
             stale = [cidr for cidr in used if cidr not in kept]
-        if not (needed or stale):
+        unrouted = [cidr for cidr in used if cidr in installed.unrouted]
+        if not (needed or stale or unrouted):
             return
         if keeps_files and not installed_node.has_own_kubelet(self.session.ssh, host, settings):
             return
@@ -74,12 +75,14 @@ class RejoinFinder:
         rejoin = self.rejoins[host.name] = Rejoin(
             kept_cidrs=kept,
             # Some networks have neither a bridge nor a file that shows the pod CIDR.
-            resets_pod_network=bool(stale) or (self._uses_node_cidrs and not (node or kept)),
+            resets_pod_network=bool(stale or unrouted) or (self._uses_node_cidrs and not (node or kept)),
             keeps_files=keeps_files,
             moves_kubelet=self._moves_kubelet(host, installed),
             stays_cordoned=node is not None and was_cordoned(node),
         )
         message = _describe(node, rejoin, stale)
+        if unrouted:
+            message = f"the host has no route to its own pods in {unrouted[0]}; {message}"
         self.findings.append(Finding(check="rejoin", host=host.name, message=message, warning=True))
 
     @cached_property

@@ -92,7 +92,7 @@ def upgrade(
     components, one worker, and the other workers in batches. The first failure stops the rest, and that host gets its
     previous files back. The same command continues.
 
-    CoreDNS is upgraded if scaler installed it. The CNI and other add-ons are not.
+    CoreDNS is upgraded if scaler installed it. The CNI and other add-ons are not upgraded.
 
     Exit code 0: all are upgraded. 2: some are. 4: the version, a host or a pod fails a check. 5: an API server or etcd
     member is down. 9: a step failed before any host was finished.

@@ -25,6 +25,8 @@ class InstalledNode(Value):
     server: str = ""
     configured: tuple[str, ...] = ()
     on_bridges: tuple[str, ...] = ()
+    # The pod CIDRs on bridges to which the host has no route.
+    unrouted: tuple[str, ...] = ()
     # Empty if no kubelet runs.
     kubelet_unit: str = ""
 

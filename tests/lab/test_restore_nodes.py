@@ -72,6 +72,18 @@ def test_workers_that_are_off_stay_cordoned_until_the_named_command(cluster: Clu
     assert_cluster_works(cluster)
 
 
+def test_a_worker_whose_pod_cidr_another_node_had_for_a_moment_reaches_its_pods(cluster: Cluster) -> None:
+    cluster.have_workers("n2", "n3")
+    # What pod-routes leaves behind if it sees a restored Node with this pod CIDR before scaler deletes it.
+    lose_route = ["ip", "route", "delete", pod_cidrs(cluster)["n3"]]
+    cluster.kubectl("delete", "node", "n3")
+    snapshot = save_snapshot(cluster)
+    for command in (["restore", f"--snapshot={snapshot}"], ["add-node", "n3"]):
+        cluster.hosts["n3"].exec(lose_route)
+        assert cluster.does(*command)["later"] == {}
+        assert_cluster_works(cluster)
+
+
 def test_new_and_promoted_masters_get_their_nodes_although_all_data_is_damaged(cluster: Cluster) -> None:
     cluster.have_workers("n2", "n3")
     snapshot = save_snapshot(cluster)

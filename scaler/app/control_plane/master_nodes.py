@@ -9,8 +9,8 @@ from scaler.app.leaving_hosts import must_be_same
 from scaler.app.rejoins import RejoinFinder
 from scaler.errors import PreflightError
 from scaler.gateways import kube
+from scaler.install import node_roles
 from scaler.install.workers import TemplateNodes
-from scaler.model import node_marks
 from scaler.plan.recipes import add_node
 
 if TYPE_CHECKING:
@@ -29,8 +29,7 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
         return plan
     state = kube.inspect(session.kube)
     nodes = [node for master in cluster.masters if (node := state.node(master.name))]
-    # Not every installer gives masters a role.
-    have_role = not settings.masters_from_reference or any(node.is_master for node in nodes)
+    have_role = node_roles.masters_have_role(settings, nodes)
     incomplete = {node.name for node in nodes if (have_role and not node.is_master) or _is_joining(node)}
     finder = RejoinFinder(session, state, as_masters=True)
     finder.inspect(hosts, without_role=incomplete)
@@ -43,8 +42,8 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
     session.store.verify(session.installer.masters.store_binaries(settings, repaired, "masters"), progress)
     rejoins, marks = finder.rejoins, TemplateNodes(plan).master_marks(settings)
     others = [node for node in nodes if node.name not in incomplete]
-    if settings.masters_from_reference and others:
-        marks = node_marks.shared(others)
+    if (shared := node_roles.of_other_masters(settings, others)) is not None:
+        marks = shared
         # Some installers cordon masters instead of tainting them.
         if all(node.spec.unschedulable for node in others):
             rejoins = {name: each.model_copy(update={"stays_cordoned": True}) for name, each in rejoins.items()}

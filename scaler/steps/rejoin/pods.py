@@ -77,7 +77,10 @@ class ResetPodNetwork(FixedDescription, NoUndo):
     """Ensure that no bridge and no pod of the host has a pod address outside the Node's pod CIDRs."""
 
     title = "Reset the pod network"
-    description = ("Delete a bridge with another pod CIDR than the Node's, and restart its pods; their volumes stay.",)
+    description = (
+        "Delete a bridge with another pod CIDR than the Node's, and restart its pods; their volumes stay.",
+        "Add the route to the host's own pods if it is missing.",
+    )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Reset all hosts in parallel; one that the plan has not read, only if the CNI always uses the Node's CIDR."""

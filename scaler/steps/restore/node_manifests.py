@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import resources
-from scaler.install.reference import stored
+from scaler.install import node_roles
 from scaler.install.workers import TemplateNodes
 from scaler.model import node_marks
 from scaler.model.machine_pools import POOL_LABEL, labels_and_taints
@@ -66,13 +66,11 @@ def _role(context: StepContext, survey: NodeSurvey, host: Host) -> tuple[Marks, 
     """Return the labels and taints of the host's role, and whether the Nodes of that role are cordoned."""
     settings = context.cluster.settings
     if not context.is_master(host):
-        if settings.worker_model is None:
-            return Marks(), False
-        model = stored.read(settings.worker_model)
-        return Marks(labels=model.labels, taints=model.taints, annotations=model.annotations), False
+        return node_roles.of_worker(settings), False
     masters = [node for node in survey.nodes.values() if node.is_master]
     masters = masters or [survey.nodes[master.name] for master in context.masters if master.name in survey.nodes]
-    if settings.masters_from_reference and masters:
+    shared = node_roles.of_other_masters(settings, masters)
+    if shared is not None:
         # Some installers cordon masters instead of tainting them.
-        return node_marks.shared(masters), all(map(was_cordoned, masters))
+        return shared, all(map(was_cordoned, masters))
     return TemplateNodes(context.plan).master_marks(settings), False

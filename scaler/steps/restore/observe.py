@@ -11,6 +11,7 @@ from scaler.gateways import kube
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.install.node_cidrs import are_from_node_cidrs
+from scaler.install.node_roles import masters_have_role
 from scaler.model.rejoin import overlaps
 from scaler.model.run_state import RunState
 from scaler.plan.restored_nodes import ObservedNode, Presence, RestoredNodes
@@ -59,9 +60,7 @@ class NodeSurvey:
         self.uses_node_cidrs = self._read_network()
         self._read_hosts()
         self._answering = self._probe_kubelets()
-        # Not every installer gives masters a role.
-        has_master = any(node.is_master for node in self.nodes.values())
-        self._has_roles = has_master or not cluster.settings.masters_from_reference
+        self._has_roles = masters_have_role(cluster.settings, self.nodes.values())
 
     def observe(self) -> list[ObservedNode]:
         """Return the state of each member, and of each other Node."""

@@ -105,12 +105,12 @@ def test_status_names_a_pod_outside_the_pod_cidr(plane: WholeCluster, name: str,
     assert run_json(command, name, "--plan")["data"]["plan"]["rejoins"][name]["resets_pod_network"]
 
 
-def test_status_lists_no_pods_of_a_network_with_its_own_ranges(plane: WholeCluster) -> None:
+def test_status_finds_no_stray_pods_in_a_network_with_its_own_ranges(plane: WholeCluster) -> None:
     settings = plane.settings.model_copy(update={"cni": "none"})
     plane.context.cluster = plane.context.cluster.model_copy(update={"settings": settings})
-    plane.kube.requests.clear()
-    assert run_json("status")["data"]["nodes"]
-    assert ("list", "Pod") not in [request[:2] for request in plane.kube.requests]
+    plane.kube.add_pod("elsewhere", "w1")
+    plane.kube.pod_statuses["elsewhere"] = {"phase": "Running", "podIPs": [{"ip": "10.244.77.5"}]}
+    assert "10.244.77.5" not in str(run_json("status")["data"]["problems"])
 
 
 @pytest.mark.parametrize(

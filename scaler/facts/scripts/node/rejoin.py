@@ -38,6 +38,20 @@ def bridges() -> Dict[str, List[str]]:
     return {name: addresses("ip", "-o", "addr", "show", "dev", name) for name in sorted(names)}
 
 
+def unrouted() -> Dict[str, str]:
+    """Return the bridge for each of its addresses whose network has no route there.
+
+    If another Node has this host's pod CIDR for a moment, the CNI's agent replaces that route, and then deletes it.
+    """
+    found = {}
+    for name, own in bridges().items():
+        for address in map(ip_interface, own):
+            show = ["ip", "-%d" % address.version, "route", "show", str(address.network), "dev", name]
+            if not address.ip.is_link_local and not output(*show).strip():
+                found[str(address)] = name
+    return found
+
+
 def cni_configuration() -> str:
     """Return the file that the container runtime uses: the first one."""
     paths = [path for path in glob.glob("/etc/cni/net.d/*") if path.endswith((".conf", ".conflist", ".json"))]
@@ -91,6 +105,7 @@ def read() -> Json:
         "server": servers[0] if servers else "",
         "configured": re.findall(r'"subnet"\s*:\s*"([0-9a-fA-F.:]+/\d+)"', cni_configuration()),
         "on_bridges": on_bridges,
+        "unrouted": [str(ip_interface(address).network) for address in unrouted()],
     }
 
 
@@ -98,6 +113,7 @@ def reset_pod_network(node_cidrs: Sequence[str], pod_networks: Sequence[str]) ->
     """Delete the bridges, and terminate the sandboxes, that have a pod address outside ``node_cidrs``.
 
     The kubelet then stops the containers of these pods, and starts them in new sandboxes; their volumes stay.
+    A bridge that stays gets its route back.
     """
 
     def is_stray(text: str) -> bool:
@@ -109,6 +125,10 @@ def reset_pod_network(node_cidrs: Sequence[str], pod_networks: Sequence[str]) ->
     for name, own in bridges().items():
         if any(map(is_stray, own)):
             subprocess.run(["ip", "link", "delete", name], check=True, env={"PATH": SYSTEM_PATH})
+    for text, name in unrouted().items():
+        address = ip_interface(text)
+        if str(address.network) in node_cidrs:
+            output("ip", "route", "replace", str(address.network), "dev", name, "src", str(address.ip))
     stray = [pid for pid, own in sandboxes().items() if any(map(is_stray, own))]
     for pid in stray:
         with contextlib.suppress(ProcessLookupError):
