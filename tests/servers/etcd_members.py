@@ -89,7 +89,7 @@ class RealMembers(RestorableCluster):
             "connection = http.client.HTTPConnection('10.0.0.1', 2379)\n"
             "def post(path, body):\n"
             "    connection.request('POST', '/v3/' + path, json.dumps(body))\n"
-            "    assert 'header' in json.load(connection.getresponse())\n"
+            "    assert 'message' not in json.load(connection.getresponse())\n"
         )
         return subprocess.Popen([*self._enter, "python3", "-c", post + code])
 

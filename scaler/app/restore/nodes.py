@@ -5,9 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.engine import history
+from scaler.errors import ScalerError
+from scaler.facts import installed_node
 from scaler.gateways.inventory import fenced
+from scaler.gateways.ssh import on_each
 from scaler.model.endpoints import join_host_port
 from scaler.model.state import NO_CLUSTER
+from scaler.model.summaries import host_list
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import restore as recipe
 from scaler.plan.restored_nodes import RestoredNodes
@@ -37,7 +41,20 @@ def with_nodes(session: Session, plan: Plan, data_nodes: Collection[str] = ()) -
     )
     has_own_dns = cluster.settings.coredns_image and not cluster.settings.adopted
     dns_nodes = tuple(sorted(members.difference(plan.dead))) if has_own_dns else ()
-    return plan.model_copy(update={"restored_nodes": restored, "dns_nodes": dns_nodes})
+    warnings = (*plan.warnings, *_silent_workers(session, plan))
+    return plan.model_copy(update={"restored_nodes": restored, "dns_nodes": dns_nodes, "warnings": warnings})
+
+
+def _silent_workers(session: Session, plan: Plan) -> Iterator[str]:
+    """Warn of the workers that cannot be compared with a snapshot; the run reuses the connections to the others."""
+    if plan.restore is None or plan.restore.way != "snapshot":
+        return
+    results = on_each(session.cluster.working(), lambda host: installed_node.read(session.ssh, host))
+    if silent := [name for name, result in results.items() if isinstance(result, ScalerError)]:
+        yield (
+            f"these workers cannot be read, so their pod CIDRs cannot be compared: {host_list(silent)}; "
+            "power them on first, or they may stay cordoned until you run add-node"
+        )
 
 
 def _with_entries(session: Session, plan: Plan) -> Plan:

@@ -133,18 +133,30 @@ def _snapshot_warnings(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot)
         yield f"{newest.name} has another kube-system than the snapshot: etcd was emptied, or these are two clusters"
     elif not survey.has_quorum and newest.data.revision > data.revision:
         yield f"{newest.name} has newer data than the snapshot; without --snapshot, that data is restored"
-    yield from _differences(newest.data, data)
+    yield from _namespace_differences(newest.data, data)
+    yield from _node_differences(cluster, newest.data, data)
 
 
-def _differences(current: DataSummary, restored: DataSummary) -> Iterator[str]:
-    for kind, now, then in (
-        ("namespaces", current.namespaces, restored.namespaces),
-        ("Nodes", current.nodes, restored.nodes),
-    ):
-        if lost := sorted(set(now) - set(then)):
-            yield f"these {kind} are not in the snapshot, and are lost: {host_list(lost)}"
-        if returning := sorted(set(then) - set(now)):
-            yield f"these deleted {kind} return: {host_list(returning)}"
-    recreated = [name for name, uid in restored.node_uids.items() if current.node_uids.get(name, uid) != uid]
-    if recreated:
-        yield f"these Nodes were created again since the snapshot: {host_list(sorted(recreated))}"
+def _namespace_differences(current: DataSummary, restored: DataSummary) -> Iterator[str]:
+    if lost := set(current.namespaces).difference(restored.namespaces):
+        yield f"these namespaces are not in the snapshot, and are lost: {host_list(sorted(lost))}"
+    if returning := set(restored.namespaces).difference(current.namespaces):
+        yield f"these deleted namespaces return: {host_list(sorted(returning))}"
+
+
+def _node_differences(cluster: Cluster, current: DataSummary, restored: DataSummary) -> Iterator[str]:
+    listed = {host.name for host in (*cluster.masters, *cluster.workers)}
+    now, then = current.node_uids, restored.node_uids
+    joined = now.keys() - then.keys()
+    deleted = then.keys() - now.keys()
+    recreated = {name for name in now.keys() & then.keys() if now[name] != then[name]}
+    differences = (
+        (joined & listed, "these hosts have joined since the snapshot, and get new Nodes"),
+        (joined - listed, "these Nodes are neither in the snapshot nor in the inventory, and are lost"),
+        (deleted & listed, "these deleted Nodes return"),
+        (deleted - listed, "these hosts have left since the snapshot, and stay out"),
+        (recreated, "these Nodes were created again since the snapshot, and are repaired if they differ"),
+    )
+    for names, text in differences:
+        if names:
+            yield f"{text}: {host_list(sorted(names))}"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from rich.box import SIMPLE
 from rich.table import Table as RichTable
 
-from scaler.cli.output import certs_view
+from scaler.cli.output import certs_view, restore_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
@@ -75,8 +75,8 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
     if (two_voters := outcome.measures.get("two_voters_seconds")) is not None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {two_voters:.1f} s")
-    for name, paths in sorted(outcome.measures.get("old_data", {}).items()):
-        paragraph(out(), f"note: {name} keeps etcd's old data in {' and '.join(paths)}", "")
+    for note in restore_view.result_notes(outcome.measures):
+        paragraph(out(), f"note: {note}", "")
     if snapshot := outcome.measures.get("snapshot"):
         paragraph(out(), f"note: this run's snapshot of etcd is {snapshot}", "")
     if "sets" in outcome.measures:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from scaler.model.inventory import Cluster
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.restore import new_balancers
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
     from datetime import datetime
 
     from scaler.model.etcd_data import Restore
@@ -57,6 +57,14 @@ def notes(restore: Restore) -> Iterator[str]:
     }[restore.way]
 
 
+def result_notes(measures: Mapping[str, Any]) -> Iterator[str]:
+    """Yield what a restore has repaired, and where the old data is; nothing for another run."""
+    for name, repairs in sorted(measures.get("node_repairs", {}).items()):
+        yield f"{name}: {'; '.join(repairs)}"
+    for name, paths in sorted(measures.get("old_data", {}).items()):
+        yield f"{name} keeps etcd's old data, with all Secrets, until you delete {' and '.join(paths)}"
+
+
 def _age(written: datetime | None, now: datetime) -> str:
     if written is None:
         return "of unknown age"
@@ -99,8 +107,9 @@ def _node_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str],
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     members = [name for name in names if name in listed]
     if plan.batches("repairs-nodes"):
-        yield members, "if its Node does not match the host: cordon or replace it, restart the kubelet"
-        yield [name for name in names if name not in listed], "delete or cordon its Node, unless it still runs as one"
+        yield members, "if its Node is missing or does not match the host: create it, restart the kubelet, test it"
+        unlisted = [name for name in names if name not in listed]
+        yield unlisted, "if no kubelet runs there: delete or cordon its restored Node"
     if plan.batches("renews-pod-addresses"):
         yield members, "restart the pods whose addresses the CNI's restored records lack"
     if plan.batches("moves-restored-objects"):

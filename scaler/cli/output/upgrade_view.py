@@ -60,6 +60,7 @@ def changes(plan: AnyPlan, upgrade: Upgrade, cluster: Cluster) -> Iterator[tuple
     yield from ((names, text) for text, names in hosts.items())
     if upgrade.dns:
         yield ["kube-system"], f"replace the pods of Deployment coredns, with the image {upgrade.dns.image}"
+        yield ["this machine"], "write that image to coredns_image in the inventory"
     if upgrade.digests:
         yield ["this machine"], f"add {len(upgrade.digests)} published digests to {cluster.settings.binaries_manifest}"
 
@@ -76,6 +77,8 @@ def rollback(plan: AnyPlan, upgrade: Upgrade) -> str:
     """Return what a failure leaves, and after which step only a restore goes back."""
     if plan.batches("recovers-upgrade"):
         return "Rollback: none; after a failure, run the same command again"
+    if upgrade.dns and not upgrade.hosts:
+        return "Rollback: CoreDNS gets its previous image back if the new pods do not get Ready"
     text = "Rollback: a host that fails gets its previous files back, and the run stops; upgraded components stay"
     members, masters = upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
     etcd, kubernetes = upgrade.versions["etcd"], upgrade.versions["kubernetes"]

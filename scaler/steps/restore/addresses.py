@@ -12,6 +12,7 @@ from scaler.gateways.kube import resources
 from scaler.gateways.ssh import on_each
 from scaler.model.address_records import NetworkPod
 from scaler.steps.base import FixedDescription, NoUndo
+from scaler.steps.restore.nodes import report_repair
 from scaler.steps.restore.observe import READ_HOSTS, cni_clients, member_hosts
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ def _restart_unrecorded(context: StepContext) -> None:
                 stale[pod.key] = sandbox
         if stale:
             installed_node.terminate_sandboxes(context.ssh, host, list(stale.values()))
-            context.say(f"{host.name}: pods that restart with new addresses: {', '.join(stale)}")
+            report_repair(context, host.name, f"restarted these pods for new addresses: {', '.join(stale)}")
 
     for error in on_each(hosts, restart).values():
         if error:

@@ -50,6 +50,11 @@ def join_command(context: StepContext, name: str) -> str:
     return f"scaler add-master {name}" if is_master else f"scaler add-node {name}"
 
 
+def report_repair(context: StepContext, name: str, what: str) -> None:
+    """Add what was done for the node called ``name`` to the run's result."""
+    context.measures.setdefault("node_repairs", {}).setdefault(name, []).append(what)
+
+
 def leave_cordoned(context: StepContext, failures: Failures) -> None:
     """Give up the repair of some nodes, and report the command that finishes it."""
     for name, why in failures.items():
@@ -167,7 +172,7 @@ class _NodeRepairs:
         kube.delete(resources.NODES, [name])
         if name in self.survey.members or name in context.plan.named_hosts:
             return
-        context.say(f"{name}: deleted its Node, since the host has left the cluster")
+        report_repair(context, name, "deleted its Node, since the host has left the cluster")
         if host is None:
             self._forget_lost(node)
             return
@@ -191,7 +196,7 @@ class _NodeRepairs:
             if repair.cidrs:
                 manifest["spec"] |= {"podCIDR": repair.cidrs[0], "podCIDRs": list(repair.cidrs)}
             self._register(self.survey.members[name], manifest)
-            context.say(f"{name}: created its Node to match its host")
+            report_repair(context, name, "created its Node to match its host")
         elif entry.node is None or name in self.deleted:
             return
         elif not entry.member:
@@ -205,7 +210,8 @@ class _NodeRepairs:
                 context.postpone(name, f"{why}; once it answers: {join_command(context, name)}")
             return
         if name in self.survey.errors:
-            leave_cordoned(context, {name: f"{self.survey.errors[name]}; check that it is powered on"})
+            context.warn(self.survey.errors[name])
+            leave_cordoned(context, {name: "its host cannot be compared with its Node; check that it is powered on"})
         elif repair.conflict:
             leave_cordoned(context, {name: f"its host uses the pod CIDR {entry.cidrs[0]}, which its Node cannot get"})
         else:

@@ -67,6 +67,23 @@ def test_a_worker_that_joined_again_keeps_its_pod_cidr(cluster: RestorableCluste
     assert node(cluster, "w4")["metadata"]["labels"]["disk"] == "ssd"
 
 
+def test_the_plan_and_the_result_name_the_nodes_that_have_changed(cluster: RestorableCluster) -> None:
+    run("add-node", "w4")
+    snapshot = save(cluster)
+    run("remove-node", "w2", "w4")
+    run("add-node", "w4", "w5")
+    cluster.power_off("w3")
+    result = run("restore", "--snapshot", snapshot)
+    assert result["plan"]["warnings"] == [
+        naming("joined", "w5"),
+        naming("left", "w2"),
+        naming("created again", "w4"),
+        naming("cannot be read", "w3"),
+    ]
+    created, deleted = [naming("created")], [naming("deleted")]
+    assert result["measures"]["node_repairs"] == {"w2": deleted, "w4": created, "w5": created}
+
+
 def test_exchanged_cidrs_are_repaired_before_controllers_start(cluster: RestorableCluster, hosts: NodeHosts) -> None:
     node(cluster, "w2")["spec"]["unschedulable"] = True
     node(cluster, "w1")["metadata"]["finalizers"] = ["example.com/node"]
