@@ -6,7 +6,6 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import ForbiddenError, resources
-from scaler.install.reference import stored
 from scaler.model.pod_addresses import AddressedPod
 from scaler.model.rejoin import is_stray
 
@@ -15,18 +14,10 @@ if TYPE_CHECKING:
 
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Settings
-    from scaler.model.network import Network
     from scaler.model.state import Node
 
 # Limits the cost of status in a large cluster.
 MAX_PODS = 3000
-
-
-def are_from_node_cidrs(settings: Settings, network: Network) -> bool:
-    """Return whether pods are known to get addresses of their Node's CIDR; without a driver, the model shows that."""
-    if settings.cni != "none":
-        return network.uses_node_cidrs
-    return settings.worker_model is not None and stored.read(settings.worker_model).uses("pod_cidr")
 
 
 def read(kube: Kube, node: str = "") -> list[AddressedPod]:

@@ -12,6 +12,7 @@ from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
 from scaler.gateways.parallel import Threads, catch_error, run_each
+from scaler.install.node_cidrs import are_from_node_cidrs
 from scaler.model.pod_addresses import AddressedPod, SharedAddress, find_shared
 from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
@@ -117,7 +118,7 @@ def _find_strays(
     pods: Sequence[AddressedPod], known: Sequence[Node], settings: Settings, network: Network | ScalerError
 ) -> dict[str, dict[str, str]]:
     """Return the pods outside their Node's pod CIDRs, by node; none if the network has its own ranges."""
-    if isinstance(network, ScalerError) or not pod_addresses.are_from_node_cidrs(settings, network):
+    if isinstance(network, ScalerError) or not are_from_node_cidrs(settings, network):
         return {}
     return pod_addresses.find_strays(pods, known, settings)
 
