@@ -385,6 +385,10 @@ def _control_plane_changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Seque
         holders = [host.name for host in cluster.loadbalancers if host.name in moving]
         yield holders, f"stop Keepalived; VIP {settings.vip} moves to another load balancer"
         yield [name for name in balancers if holders and name not in holders], "take over the VIP and its connections"
+        # A run that is resumed may have only the second half of the move.
+        returning = {host.name for host in cluster.loadbalancers}.intersection(plan.hosts_of("returns-vip"))
+        if returning and not holders:
+            yield [name for name in balancers if name not in returning], "hand the VIP's connections back"
     for move in plan.endpoint_moves if plan.batches("moves-endpoint") else ():
         yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
 

@@ -45,6 +45,7 @@ Tag = Literal[
     "pauses-api-servers",
     "blocks-member",
     "moves-vip",
+    "returns-vip",
     "moves-endpoint",
     "adds-entries",
     "removes-entries",
@@ -367,7 +368,7 @@ STEPS = {
     "reboot_requested": StepEntry("steps.reboot.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
     "hosts_booted": StepEntry("steps.reboot.hosts:WAIT_FOR_BOOT", "Reboot", "wait for a new boot ID"),
     "hosts_in_service": StepEntry(
-        "steps.reboot.service:PUT_IN_SERVICE", "Reboot", "put in service", {"disables-backend"}
+        "steps.reboot.service:PUT_IN_SERVICE", "Reboot", "put in service", {"disables-backend", "returns-vip"}
     ),
     "nodes_uncordoned": StepEntry(
         "steps.reboot.nodes:UNCORDON_AFTER_REBOOT", "Reboot", "uncordon", {"awaits-evicted-pods"}
