@@ -13,7 +13,7 @@ from scaler.install import component_files
 from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, project_of
 from tests.fakes.certificates import FILES, CertifiedCluster
-from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, KEEPALIVED, Machine, parse_yaml
+from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, KEEPALIVED, FakeControlPlane, Machine, parse_yaml
 from tests.fakes.endpoint import CLIENTS, MovingCluster
 from tests.fakes.upgrades import Software, UpgradingCluster
 from tests.life.world.members import Members
@@ -121,6 +121,10 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
         self.power_on(name)
 
     # Installation and removal.
+
+    def _issue(self, host: Host, *, etcd_only: bool = False) -> dict[str, bytes]:
+        """Bypass the certificates that other tests share: in a life, the endpoint and the time change."""
+        return FakeControlPlane._issue(self, host, etcd_only=etcd_only)
 
     def _complete_first_host(self, machine: Machine) -> None:
         name = machine.host.name
