@@ -209,13 +209,19 @@ class RestorableCluster(FakeControlPlane):
         if log.cluster_id != self.cluster_id:
             self.harm += [f"{name} started beside {m.name} of another cluster" for m in self.etcd.all if m.runs]
             found, self._stored = etcd_database.summarize(str(path)), (dict(_writes(path))[_OBJECTS] or b"").decode()
-            self.etcd.all = [FakeMember(m["ID"], m["peerURLs"][0], m["name"], runs=False) for m in found["members"]]
+            members = self._members_in(name, found["members"])
+            self.etcd.all = [FakeMember(m["ID"], m["peerURLs"][0], m["name"], runs=False) for m in members]
             self.cluster_id, self.etcd.revision = log.cluster_id, found["revision"]
             self.etcd.alarms = ()
             self.kube.objects = {tuple(key): item for key, item in json.loads(self._stored)}
         machine.member = log.member_id
         self.etcd.start(name, address)
         return ""
+
+    def _members_in(self, name: str, listed: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Return the members that the restored data on ``name`` starts with; its database has those ``listed``."""
+        del name
+        return listed
 
     # The programs that the script starts.
 

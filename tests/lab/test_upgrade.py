@@ -190,7 +190,7 @@ def assert_dns_is_upgraded_once_its_image_exists(cluster: Cluster) -> None:
     read_pods = ("-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-dns", "-o", "name")
     spec, pods = cluster.kubectl(*read_spec), set(cluster.kubectl(*read_pods).split())
     code, result = cluster.change(*command)
-    assert (code, result["data"]["failed"]) == (9, {"m1": naming(image, "not Ready")}), result
+    assert (code, result["data"]["failed"]) == (9, {"m1": naming("not Ready", image)}), result
     assert cluster.kubectl(*read_spec) == spec
     assert pods & set(cluster.kubectl(*read_pods).split())
 

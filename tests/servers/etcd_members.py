@@ -12,6 +12,7 @@ import subprocess
 from typing import TYPE_CHECKING, Any
 
 from scaler.facts.scripts.etcd import live, restore
+from scaler.facts.scripts.etcd.log import read_log
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here, fill
@@ -142,6 +143,17 @@ class RealMembers(RestorableCluster):
         why_not = super()._member_starts(machine)
         self._spawn(machine.host.name)
         return why_not
+
+    def _members_in(self, name: str, listed: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Until its first start, a database that etcd 3.4 has restored lists only the former members."""
+        if not self.versions[name].startswith("3.4."):
+            return listed
+        record = json.loads((self.data(name) / "scaler-restore/record").read_text())
+        members = []
+        for member in record["restore"]["members"]:
+            url = f"https://{self.host(member).address}:2380"
+            members.append({"ID": read_log(str(self.wal(member))).member_id, "name": member, "peerURLs": [url]})
+        return members
 
     def _stop(self, machine: Machine, unit: str) -> None:
         if unit == ETCD and (process := self._processes.pop(machine.host.name, None)):
