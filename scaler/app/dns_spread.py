@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import ForbiddenError
+from scaler.model import coredns
 from scaler.plan.recipes import dns
 from scaler.verify import dns_placement
 
@@ -54,7 +55,7 @@ def add_to_upgrade(session: Session, state: ClusterState, plan: Plan) -> Plan:
 
 
 def _installed_dns(session: Session) -> bool:
-    return bool(session.cluster.settings.coredns_image) and not session.cluster.settings.adopted
+    return coredns.is_installed_by_scaler(session.cluster.settings)
 
 
 def _may_spread(session: Session, placement: DnsPlacement) -> bool:

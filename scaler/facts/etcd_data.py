@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.facts.components import collect, unit_files
 from scaler.facts.components.read import of_unit
 from scaler.facts.running import APISERVER, ETCD
+from scaler.gateways.etcd import etcdctl_argv
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import seconds_for
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles
-from scaler.model.inventory import EtcdClient
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -169,14 +169,7 @@ def read_member(ssh: Ssh, host: Host, installed: InstalledComponents, settings: 
 
 
 def _query(ssh: Ssh, host: Host, settings: Settings) -> _Response:
-    client = settings.etcd_client or EtcdClient()
-    etcdctl = [
-        f"{client.bin_dir or settings.bin_dir}/etcdctl",
-        f"--endpoints={client.url(host)}",
-        f"--cacert={client.ca}",
-        f"--cert={client.certificate}",
-        f"--key={client.key}",
-    ]
+    etcdctl = etcdctl_argv(settings, host)
     failed = "etcd could not be queried"
     return host_script.read(ssh, host, "etcd.live.read", {"etcdctl": etcdctl}, _Response, failed=failed, timeout=300)
 

@@ -471,13 +471,19 @@ class Etcdctl:
             raise EtcdError(f"cannot parse the output of etcdctl: {e.errors(include_url=False)[0]['msg']}") from e
 
 
+def etcdctl_argv(settings: Settings, host: Host) -> list[str]:
+    """Return etcdctl on ``host``, with the options that connect it to the member there."""
+    own = settings.etcd_client or EtcdClient()
+    program = f"{own.bin_dir or settings.bin_dir}/etcdctl"
+    tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
+    return [program, f"--endpoints={own.url(host)}", *tls]
+
+
 def etcdctl_line(settings: Settings, host: Host) -> str:
     """Return the command with which an operator on ``host`` connects to its member."""
     own = settings.etcd_client or EtcdClient()
     root = '"/proc/$(pgrep -xo etcd)/root"' if own.in_pod else ""
-    program = f"{own.bin_dir or settings.bin_dir}/etcdctl"
-    tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
-    return f"ETCDCTL_API=3 {root}{shlex.join([program, f'--endpoints={own.url(host)}', *tls])}"
+    return f"ETCDCTL_API=3 {root}{shlex.join(etcdctl_argv(settings, host))}"
 
 
 def _reason(err: str) -> str:

@@ -95,9 +95,14 @@ class DnsDeployment(ApiObject):
         return bool(max(unavailable, 1) < self.replicas)
 
 
+def is_installed_by_scaler(settings: Settings) -> bool:
+    """Return whether scaler has installed CoreDNS, by the inventory."""
+    return bool(settings.coredns_image) and not settings.adopted
+
+
 def find_own(system: Iterable[dict[str, Any]], settings: Settings) -> DnsDeployment | None:
     """Return scaler's CoreDNS among the objects of kube-system; None if others installed the cluster's DNS."""
-    if settings.adopted or not settings.coredns_image:
+    if not is_installed_by_scaler(settings):
         return None
     for item in system:
         if (item["kind"], item["metadata"]["name"]) != ("Deployment", NAME):

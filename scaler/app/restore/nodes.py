@@ -9,6 +9,7 @@ from scaler.errors import ScalerError
 from scaler.facts import installed_node
 from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import on_each
+from scaler.model import coredns
 from scaler.model.endpoints import join_host_port
 from scaler.model.state import NO_CLUSTER
 from scaler.model.summaries import host_list
@@ -39,7 +40,7 @@ def with_nodes(session: Session, plan: Plan, data_nodes: Collection[str] = ()) -
         unfinished_runs=tuple(run.name for run in history.unfinished(runs)),
         former_endpoints=tuple(sorted(_former_endpoints(cluster, plan, runs, removed))),
     )
-    has_own_dns = cluster.settings.coredns_image and not cluster.settings.adopted
+    has_own_dns = coredns.is_installed_by_scaler(cluster.settings)
     dns_nodes = tuple(sorted(members.difference(plan.dead))) if has_own_dns else ()
     warnings = (*plan.warnings, *_silent_workers(session, plan))
     return plan.model_copy(update={"restored_nodes": restored, "dns_nodes": dns_nodes, "warnings": warnings})

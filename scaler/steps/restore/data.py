@@ -103,7 +103,7 @@ def run_script(
 
 
 def _program_seconds(size_bytes: int) -> int:
-    return int(seconds_for(size_bytes, PROGRAM_SECONDS))
+    return seconds_for(size_bytes, PROGRAM_SECONDS)
 
 
 def etcdutl_for(cluster: Cluster, host: Host, member: InstalledMember) -> Binary:
