@@ -113,6 +113,23 @@ def test_former_members_do_not_count_after_a_restore(build: Build, version: str)
     assert run("restore", "--plan")["plan"]["restore"]["way"] == "start"
 
 
+@pytest.mark.long
+def test_an_interrupted_restore_on_etcd_3_4_keeps_the_writes_since_its_swap(build: Build) -> None:
+    """That release leaves the members of the snapshot in the restored database."""
+    cluster = build(V3_4, V3_4, V3_4).found()
+    argv = ["restore", "--snapshot", save(cluster), "--dead", "m3"]
+    cluster.power_off("m3")
+    assert kill_at("step-done masters_started", cluster, argv)
+    assert_restored(cluster, "m1", "m2")
+    cluster.stop("m1", "m2")
+
+    run(*argv)
+
+    cluster.wait_for("m1")
+    assert len(cluster.old_data("m1")) == 1
+    assert cluster.etcdctl("get", "after")["count"] == 1
+
+
 @pytest.mark.parametrize("kind", ["mount", "link"])
 @pytest.mark.parametrize("directory", ["../wal", "member/wal", "member"])
 @pytest.mark.sampled(every=3)
