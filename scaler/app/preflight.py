@@ -12,10 +12,10 @@ from scaler.app import addresses, host_checks, node_samples
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.facts.routes import site_routes
-from scaler.facts.scripts.transfer.elf import glibc_needed
 from scaler.gateways.inventory import fenced
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
+from scaler.host.change.transfer.elf import glibc_needed
 from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
 from scaler.install.workers import node_ca

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Literal
 from scaler.app import addresses, host_checks
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import balancer_checks, balancer_files
-from scaler.app.endpoint import unfinished
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.app.workers.failed_joins import JoinRecorder
 from scaler.cloud import session as cloud_session
@@ -33,6 +32,7 @@ from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
 from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose
+from scaler.maintenance.endpoint import unfinished
 from scaler.model.clouds import CloudCluster
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext

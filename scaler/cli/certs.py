@@ -102,8 +102,8 @@ def renew(
     with reporting("certs renew", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
         from datetime import timedelta
 
-        from scaler.app.certs import renew as use_case
         from scaler.cli.output import outcome
+        from scaler.maintenance.certs import planning as use_case
         from scaler.model.durations import of_option
 
         seconds = of_option("--within", within)

@@ -32,7 +32,7 @@ def defrag(
     would be lost. 9: a step failed, or etcd is still full.
     """
     with reporting("defrag", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
-        from scaler.app.defrag import prepare
+        from scaler.maintenance.defrag.planning import prepare
 
         change_hosts(report, cluster, "defrag", lambda session: prepare(session, progress=report.say))
 

@@ -60,8 +60,9 @@ def set_endpoint(
     A host that is off is named, and blocks nothing. Run the same command again to move it.
     """
     with reporting("set-endpoint", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
-        from scaler.app.endpoint import move, target
         from scaler.cli.output import outcome
+        from scaler.maintenance.endpoint import planning as move
+        from scaler.maintenance.endpoint import target
 
         options, report.prepare = target.parse(vip, loadbalancers or (), address), prepare
 

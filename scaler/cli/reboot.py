@@ -83,7 +83,8 @@ def reboot(
     etcd's quorum would be lost. 9: the first host failed.
     """
     with reporting("reboot", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
-        from scaler.app.reboot import checks, rolling
+        from scaler.maintenance.reboot import checks
+        from scaler.maintenance.reboot import planning as rolling
         from scaler.model.durations import of_option
         from scaler.plan.plan import Reboots
 
@@ -133,8 +134,8 @@ def repair(
     workers are NotReady. 9: a replacement failed.
     """
     with reporting("repair", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
-        from scaler.app.reboot import repair as use_case
         from scaler.jobs import limits
+        from scaler.maintenance.reboot import repair as use_case
         from scaler.model.durations import of_option
 
         report.prepare = prepare_hosts

@@ -65,7 +65,7 @@ def restore(
     named. 8: the snapshot is damaged. 9: a step failed.
     """
     with reporting("restore", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
-        from scaler.app.restore.planning import RestoreRequest, prepare
+        from scaler.maintenance.restore.planning import RestoreRequest, prepare
 
         request = RestoreRequest(snapshot, list(filter(None, dead)), list(filter(None, standby)))
         change_hosts(report, cluster, "restore", lambda session: prepare(session, request, progress=report.say))

@@ -99,9 +99,9 @@ def upgrade(
     """
     with reporting("upgrade", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.session import read_any
-        from scaler.app.upgrade import checks, planning
+        from scaler.maintenance.upgrade import checks, planning
+        from scaler.maintenance.upgrade.versions import parse_dns_request, parse_request
         from scaler.model.component_versions import parse_requested
-        from scaler.plan.upgrade_versions import parse_dns_request, parse_request
 
         report.allow_untested = allow_untested
         if pool and control_plane_only:
@@ -131,8 +131,8 @@ def recover_api(report: Report, session: Session) -> bool:
 
     If it cannot, the recovery is reported as the command's result.
     """
-    from scaler.app.upgrade import recovery
     from scaler.cli.output import outcome
+    from scaler.maintenance.upgrade import recovery
 
     plan = recovery.prepare(session, progress=report.say)
     if plan is None:

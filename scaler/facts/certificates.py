@@ -12,8 +12,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from pydantic import Field
 
-from scaler.facts.scripts import certificates as script
 from scaler.gateways.ssh import host_script
+from scaler.host.read import certificates as script
 from scaler.model.base import Value
 from scaler.model.certificates import HERE, ClusterCertificate
 from scaler.model.endpoints import join_host_port

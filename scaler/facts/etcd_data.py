@@ -47,7 +47,7 @@ class InstalledMember(NamedTuple):
 
     @property
     def place(self) -> dict[str, str]:
-        """The argument of the functions in ``facts/scripts/etcd/restore.py``."""
+        """The argument of the functions in ``host/change/etcd/restore.py``."""
         return {"etcd": self.etcd, "user": self.user, "data": self.data, "wal": self.wal}
 
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from pydantic import ConfigDict, Field
 
 from scaler.errors import InputError, IntegrityError
-from scaler.facts.scripts.etcd.database import summarize
 from scaler.gateways.local.files import sha256, write_atomically
+from scaler.host.read.etcd.database import summarize
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary
 

@@ -1,4 +1,4 @@
-"""Verify the certificates that OpenSSL refuses on a host; ``facts/scripts/tls.py`` is the host's side."""
+"""Verify the certificates that OpenSSL refuses on a host; ``host/tls.py`` is the host's side."""
 
 from __future__ import annotations
 

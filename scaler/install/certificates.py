@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.facts import certificates as facts
-from scaler.facts.scripts.certificates import text_of
 from scaler.gateways.ssh import on_each
+from scaler.host.read.certificates import text_of
 from scaler.model.certificates import HERE
 from scaler.pki import bundles
 from scaler.pki.renewal import Signer

@@ -9,7 +9,7 @@ import tomllib
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from scaler.facts.scripts.node.setup import CERTS
+from scaler.host.read.node.setup import CERTS
 from scaler.model.redaction import redact
 from scaler.preflight import Check, NewHost, Violation
 

@@ -7,6 +7,12 @@ from typing import TYPE_CHECKING, Literal, cast
 from scaler.cloud import recipes as pools
 from scaler.cloud.replace import recipe as replace
 from scaler.cloud.replace.rounds import Round
+from scaler.maintenance.certs import recipe as renew_certificates
+from scaler.maintenance.defrag import recipe as defrag
+from scaler.maintenance.endpoint import recipe as set_endpoint
+from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.restore import recipe as restore
+from scaler.maintenance.upgrade import recipe as upgrade
 from scaler.model.certificates import DueCertificate, Renewal
 from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
@@ -22,20 +28,14 @@ from scaler.plan.recipes import (
     add_etcd,
     add_master,
     add_node,
-    defrag,
     init,
     load_balancers,
     prefetch,
-    reboot,
     remove_etcd,
     remove_master,
     remove_node,
-    renew_certificates,
     replace_master,
     replace_node,
-    restore,
-    set_endpoint,
-    upgrade,
 )
 from tests.unit.examples import cluster, host, node, settings, state
 

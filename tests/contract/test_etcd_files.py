@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.facts import snapshots
-from scaler.facts.scripts.etcd import restore
-from scaler.facts.scripts.etcd.database import raise_revision, summarize
-from scaler.facts.scripts.etcd.log import commit_all, read_log
 from scaler.gateways.local.store import cache_dir
+from scaler.host.change.etcd import restore
+from scaler.host.read.etcd.database import raise_revision, summarize
+from scaler.host.read.etcd.log import commit_all, read_log
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose
 from tests.fakes import etcd_files

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts.scripts.upgrade import cluster_version
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.store import cache_dir
+from scaler.host.read.upgrade import cluster_version
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose
 from scaler.model.versions import release

@@ -8,8 +8,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import UnreachableError
-from scaler.facts.scripts.common import RECORDS
 from scaler.gateways.ansible.payload import CACHE, SENT_AHEAD
+from scaler.host.common import RECORDS
 from scaler.model.inventory import Connection, Host
 from tests.pythons import HOST_PYTHON
 

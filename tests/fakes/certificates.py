@@ -11,9 +11,9 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.facts.scripts import certificates as reading
-from scaler.facts.scripts import renewal
 from scaler.gateways.ssh import SshResult
+from scaler.host.change import renewal
+from scaler.host.read import certificates as reading
 from scaler.install import credentials
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, issue

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, cast
 import yaml
 
 from scaler.errors import UnreachableError
-from scaler.facts.scripts import parity
 from scaler.gateways.ssh import SshResult
+from scaler.host.read import parity
 from scaler.install import credentials
 from scaler.model import profiles
 from scaler.pki.names import names_in

@@ -6,8 +6,8 @@ import json
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from scaler.facts.scripts import endpoint as script
 from scaler.gateways.ssh import SshResult
+from scaler.host.change import endpoint as script
 from scaler.pki import bundles
 from scaler.pki.names import names_in
 from tests.fakes.certificates import CertifiedCluster, certificates_of

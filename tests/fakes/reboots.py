@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import UnreachableError
 from scaler.gateways.ssh import SshResult
-from scaler.steps.reboot import hosts as reboot_steps
+from scaler.maintenance.reboot.steps import hosts as reboot_steps
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.ssh import request_of
 

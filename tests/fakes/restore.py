@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
-from scaler.facts.scripts.etcd import database as etcd_database
-from scaler.facts.scripts.etcd import log as etcd_log
-from scaler.facts.scripts.etcd import restore
 from scaler.gateways.ssh import SshResult, host_files, large_files
+from scaler.host.change.etcd import restore
+from scaler.host.read.etcd import database as etcd_database
+from scaler.host.read.etcd import log as etcd_log
 from scaler.model import edited_files
 from tests.fakes import etcd_files
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, KEEPALIVED, FakeControlPlane, Machine

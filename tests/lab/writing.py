@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ruamel.yaml import YAML
 
-from scaler.facts.scripts.common import CERTIFICATE
 from scaler.gateways.trust import find_fault
+from scaler.host.common import CERTIFICATE
 from scaler.lab import cgroups
 from tests.figures import FIGURES
 

@@ -20,7 +20,7 @@ from scaler.engine.journal import Journal
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import Kube, resources
 from scaler.gateways.parallel import Threads
-from scaler.steps.endpoint import finish
+from scaler.maintenance.endpoint.steps import finish
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.dns import Dns
 from tests.life.advice import Result, command_line

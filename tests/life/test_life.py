@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.restore import earlier
+from scaler.maintenance.restore import earlier
+from scaler.maintenance.restore.steps import nodes, services, traffic
 from scaler.plan.catalog.changes import HOST_CHANGES
-from scaler.steps.restore import nodes, services, traffic
 from tests.life.commands import TABLE
 from tests.life.machine import live
 
 if TYPE_CHECKING:
-    from scaler.app.restore.survey import HostSurvey
+    from scaler.maintenance.restore.survey import HostSurvey
     from scaler.model.etcd_data import Restore
     from scaler.model.inventory import Cluster
 

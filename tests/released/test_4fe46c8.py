@@ -19,8 +19,8 @@ from scaler.app import session as sessions
 from scaler.app.certs import last_seen
 from scaler.engine import history
 from scaler.engine.shared.download import ALL, download
-from scaler.facts.scripts import renewal
 from scaler.gateways import inventory
+from scaler.host.change import renewal
 from scaler.model.pools import Permission
 from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.clock import FakeClock

@@ -15,7 +15,7 @@ import yaml
 from scaler.engine import history
 from scaler.facts import snapshots
 from scaler.gateways import inventory
-from scaler.steps.endpoint import finish
+from scaler.maintenance.endpoint.steps import finish
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.endpoint import MovingCluster
 from tests.fakes.restore import RestorableCluster

@@ -11,10 +11,11 @@ import shutil
 import subprocess
 from typing import TYPE_CHECKING, Any
 
-from scaler.facts.scripts.etcd import live, restore
-from scaler.facts.scripts.etcd.log import read_log
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.store import cache_dir
+from scaler.host.change.etcd import restore
+from scaler.host.read.etcd import live
+from scaler.host.read.etcd.log import read_log
 from scaler.lab.components.store import architecture_here, fill
 from tests.fakes import etcd_files
 from tests.fakes.control_plane import ETCD

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 ROOT = assets.PLAYBOOKS.parent
-FILES = ("playbooks/library/*.py", "playbooks/module_utils/*.py", "templates/**/*.py", "scaler/facts/scripts/**/*.py")
+FILES = ("playbooks/library/*.py", "playbooks/module_utils/*.py", "templates/**/*.py", "scaler/host/**/*.py")
 INLINE = re.compile(r'^(\w+) = [rf]*"""\\?\nimport ', re.MULTILINE)
 # vermin does not know the type of a variable, and so misses its methods.
 NEWER = re.compile(

@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Any
 from rich.box import SIMPLE
 from rich.table import Table as RichTable
 
-from scaler.cli.output import certs_view, restore_view
+from scaler.cli.output import certs_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
+from scaler.maintenance.restore import view as restore_view
 from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown
 from scaler.plan.membership import MembershipTable
 

@@ -8,9 +8,12 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler import steps
-from scaler.cli.output import certs_view, endpoint_view, replacement_view, restore_view, upgrade_view
+from scaler.cli.output import certs_view, replacement_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
+from scaler.maintenance.endpoint import view as endpoint_view
+from scaler.maintenance.restore import view as restore_view
+from scaler.maintenance.upgrade import view as upgrade_view
 from scaler.model.inventory import Cluster
 from scaler.model.node_marks import Marks
 from scaler.model.summaries import FEW, by_host, by_named_host, host_list, shown

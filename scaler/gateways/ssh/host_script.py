@@ -1,4 +1,4 @@
-"""Run a function of a script in ``scaler/facts/scripts`` on a host, with the host's own Python, and read its result.
+"""Run a function of a script in ``scaler/host`` on a host, with the host's own Python, and read its result.
 
 The command is ``python - MODULE.FUNCTION``. The request and the scripts are sent on standard input, since arguments are
 limited in size, visible to all users, and logged by sudo.
@@ -30,13 +30,13 @@ if TYPE_CHECKING:
 T = TypeVar("T", bound=Value)
 # The exit status of a shell for a program that does not exist.
 _NOT_FOUND = 127
-_IMPORT = re.compile(r"^from scaler\.facts\.scripts\.([\w.]+) import ", re.MULTILINE)
+_IMPORT = re.compile(r"^from scaler\.host\.([\w.]+) import ", re.MULTILINE)
 _LOADER = """\
 import sys
 sys.path[:] = [path for path in sys.path if path]  # without the login's directory
 import json, os, types
 for name, source in SOURCES:
-    module = sys.modules["scaler.facts.scripts." + name] = types.ModuleType(name)
+    module = sys.modules["scaler.host." + name] = types.ModuleType(name)
     exec(compile(source, name + ".py", "exec"), module.__dict__)
     module.TIMEOUT_FACTOR = FACTOR
     getattr(module, "VERDICTS", {}).update(VERDICTS)
@@ -50,12 +50,19 @@ os._exit(0)  # without waiting for a thread that hangs
 @cache
 def _sources(script: str) -> dict[str, str]:
     """Return the text of ``script`` by name, after those of the scripts that it imports from."""
-    text = files("scaler").joinpath("facts", "scripts", script.replace(".", "/") + ".py").read_text(encoding="utf-8")
+    text = files("scaler").joinpath("host", script.replace(".", "/") + ".py").read_text(encoding="utf-8")
     return {name: source for each in _IMPORT.findall(text) for name, source in _sources(each).items()} | {script: text}
 
 
+def _module_of(function: str) -> str:
+    """Return the module below ``scaler.host`` that has ``function``."""
+    script = function.rpartition(".")[0]
+    only_reads = files("scaler").joinpath("host", "read", script.replace(".", "/") + ".py").is_file()
+    return f"read.{script}" if only_reads else f"change.{script}"
+
+
 def _program(function: str, request: Mapping[str, object], verdicts: Mapping[str, str]) -> str:
-    sources = list(_sources(function.rpartition(".")[0]).items())
+    sources = list(_sources(_module_of(function)).items())
     values = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\nFACTOR = {factor()}"
     return f"{values}\nVERDICTS = {verdicts!a}\n{_LOADER}"
 

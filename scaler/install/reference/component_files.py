@@ -37,7 +37,7 @@ class FoundKubeconfig(Value):
 
 
 class ComponentFiles(Value):
-    """The output of ``facts/scripts/files.py``; ``commands`` are the command lines of the running components."""
+    """The output of ``host/read/files.py``; ``commands`` are the command lines of the running components."""
 
     units: tuple[str, ...]
     commands: dict[str, tuple[str, ...]]

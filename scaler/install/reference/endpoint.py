@@ -6,8 +6,8 @@ from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
 
-from scaler.facts.scripts.api_clients import CLUSTERS, COMMENT, SERVER
 from scaler.gateways.local import text
+from scaler.host.read.api_clients import CLUSTERS, COMMENT, SERVER
 from scaler.install.reference import stored
 from scaler.model.endpoints import is_loopback
 

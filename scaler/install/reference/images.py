@@ -8,10 +8,10 @@ import re
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.facts.scripts.services import split_image
 from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
+from scaler.host.read.services import split_image
 from scaler.install.reference.binaries import directory, has_copy
 from scaler.model.docker import docker_of
 

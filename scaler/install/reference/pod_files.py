@@ -16,9 +16,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from pydantic import Field
 
 from scaler.errors import PreflightError, ScalerError
-from scaler.facts.scripts.files import CNI_DIRECTORY, uncommented
 from scaler.gateways.kube import pods
 from scaler.gateways.ssh import host_script, on_each
+from scaler.host.read.files import CNI_DIRECTORY, uncommented
 from scaler.install.reference import stored, system
 from scaler.install.reference.build import with_placeholders
 from scaler.install.reference.component_files import FoundFile

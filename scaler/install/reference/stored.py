@@ -11,9 +11,9 @@ import yaml
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.facts.scripts.common import MAX_CONFIG_BYTES
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.files import new_directory, write_atomically
+from scaler.host.common import MAX_CONFIG_BYTES
 from scaler.install.reference.component_files import find
 from scaler.model.base import input_error
 from scaler.model.worker_model import PEER_FIELDS, PLACEHOLDER, NodeValues, WorkerModel

@@ -36,7 +36,7 @@ _MAX_LISTED_PATHS = 20
 
 
 class System(Value):
-    """A host's name and the checksums of its files, from ``facts/scripts/identity.py``."""
+    """A host's name and the checksums of its files, from ``host/read/identity.py``."""
 
     hostname: str
     files: dict[str, str]

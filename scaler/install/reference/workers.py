@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
+from scaler.host.read.files import ACCEPT_RA
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
 from scaler.install.reference.build import differences

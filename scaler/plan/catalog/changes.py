@@ -232,7 +232,7 @@ HOST_CHANGES = {
     ),
     "reboot": ChangeEntry(
         "maintenance",
-        replan="app.reboot.rolling:replan",
+        replan="maintenance.reboot.planning:replan",
         rollback_by="undo",
         fields={"drain", "seen", "reboot"},
         steps={
@@ -259,7 +259,7 @@ HOST_CHANGES = {
     ),
     "upgrade": ChangeEntry(
         "maintenance",
-        replan="app.upgrade.planning:replan",
+        replan="maintenance.upgrade.planning:replan",
         rollback_by=None,
         fields={"drain", "seen", "upgrade"},
         steps={
@@ -296,7 +296,7 @@ HOST_CHANGES = {
     ),
     "certs renew": ChangeEntry(
         "maintenance",
-        replan="app.certs.renew:replan",
+        replan="maintenance.certs.planning:replan",
         rollback_by="undo",
         fields={"renewal"},
         steps={
@@ -315,7 +315,7 @@ HOST_CHANGES = {
     ),
     "defrag": ChangeEntry(
         "in-place",
-        replan="app.defrag:replan",
+        replan="maintenance.defrag.planning:replan",
         rollback_by=None,
         fields=(),
         steps={"etcd_snapshot", "etcd_compacted", "member_defragmented", "alarm_disarmed", "lease_taken"},
@@ -325,7 +325,7 @@ HOST_CHANGES = {
     ),
     "set-endpoint": ChangeEntry(
         "maintenance",
-        replan="app.endpoint.move:replan",
+        replan="maintenance.endpoint.planning:replan",
         rollback_by="undo",
         fields={"endpoint"},
         steps={
@@ -344,7 +344,7 @@ HOST_CHANGES = {
     ),
     "restore": ChangeEntry(
         "maintenance",
-        replan="app.restore.planning:replan",
+        replan="maintenance.restore.planning:replan",
         rollback_by=None,
         fields={"endpoint_moves", "entries"},
         steps={

@@ -258,30 +258,42 @@ STEPS = {
     "pool_limits_restored": StepEntry(
         "cloud.steps.replacement:RESTORE_LIMITS", "Reconfigure", "restore autoscaling and limits", {"restores-limits"}
     ),
-    "local_certs_renewed": StepEntry("steps.certs.renew:RENEW_LOCAL_FILES", "Renew", "This machine: replace files"),
+    "local_certs_renewed": StepEntry(
+        "maintenance.certs.steps.renew:RENEW_LOCAL_FILES", "Renew", "This machine: replace files"
+    ),
     "control_plane_recovered": StepEntry(
-        "steps.certs.control_plane:RECOVER_CONTROL_PLANE",
+        "maintenance.certs.steps.control_plane:RECOVER_CONTROL_PLANE",
         "Renew",
         "Recover ({hosts}), all at once: replace files, restart the masters that are not ready",
         {"replaces-expired"},
     ),
-    "lease_taken": StepEntry("steps.certs.control_plane:TAKE_LEASE", "Finish", "Wait for the API, and take the Lease"),
+    "lease_taken": StepEntry(
+        "maintenance.certs.steps.control_plane:TAKE_LEASE", "Finish", "Wait for the API, and take the Lease"
+    ),
     "control_plane_certs_renewed": StepEntry(
-        "steps.certs.control_plane:RENEW_CONTROL_PLANE",
+        "maintenance.certs.steps.control_plane:RENEW_CONTROL_PLANE",
         "Renew",
         "Control plane ({hosts}), one at a time: replace files, disable, restart, enable",
         {"disables-backend"},
     ),
     "worker_certs_renewed": StepEntry(
-        "steps.certs.renew:RENEW_WORKERS", "Renew", "Workers ({hosts}), in batches: replace files, restart"
+        "maintenance.certs.steps.renew:RENEW_WORKERS", "Renew", "Workers ({hosts}), in batches: replace files, restart"
     ),
-    "renewal_verified": StepEntry("steps.certs.verify:VERIFY_RENEWAL", "Renew", "Verify: start a pod, read its logs"),
-    "previous_certs_deleted": StepEntry("steps.certs.renew:DELETE_PREVIOUS", "Renew", ""),
+    "renewal_verified": StepEntry(
+        "maintenance.certs.steps.verify:VERIFY_RENEWAL", "Renew", "Verify: start a pod, read its logs"
+    ),
+    "previous_certs_deleted": StepEntry("maintenance.certs.steps.renew:DELETE_PREVIOUS", "Renew", ""),
     "endpoint_name_added": StepEntry(
-        "steps.endpoint.certificates:ADD_NAME", "Certificates", "add the new name", {"adds-certificate-name"}
+        "maintenance.endpoint.steps.certificates:ADD_NAME",
+        "Certificates",
+        "add the new name",
+        {"adds-certificate-name"},
     ),
     "endpoint_balancers_installed": StepEntry(
-        "steps.endpoint.balancers:SET_UP_BALANCERS", "Load balancers", "configure, start", {"serves-endpoint"}
+        "maintenance.endpoint.steps.balancers:SET_UP_BALANCERS",
+        "Load balancers",
+        "configure, start",
+        {"serves-endpoint"},
     ),
     "balancers_added": StepEntry(
         "steps.load_balancers.members:ADD_BALANCERS",
@@ -290,20 +302,24 @@ STEPS = {
         {"adds-balancer", "sets-peers"},
     ),
     "endpoint_answers": StepEntry(
-        "steps.endpoint.verify:WAIT_FOR_ENDPOINT", "Test", "use the new endpoint from this machine"
+        "maintenance.endpoint.steps.verify:WAIT_FOR_ENDPOINT", "Test", "use the new endpoint from this machine"
     ),
     "kubeconfigs_moved": StepEntry(
-        "steps.endpoint.kubeconfigs:MOVE_KUBECONFIGS",
+        "maintenance.endpoint.steps.kubeconfigs:MOVE_KUBECONFIGS",
         "Move hosts",
         "one first, then batches: test the connection, change kubeconfigs, restart, verify",
         {"moves-kubeconfigs"},
     ),
-    "endpoint_confirmed": StepEntry("steps.endpoint.verify:CONFIRM_ENDPOINT", "Finish", "confirm the endpoint"),
-    "endpoint_objects_moved": StepEntry(
-        "steps.endpoint.objects:MOVE_OBJECTS", "Finish", "update objects in the cluster"
+    "endpoint_confirmed": StepEntry(
+        "maintenance.endpoint.steps.verify:CONFIRM_ENDPOINT", "Finish", "confirm the endpoint"
     ),
-    "endpoint_written": StepEntry("steps.endpoint.local_files:WRITE_ENDPOINT", "Finish", "write this machine's files"),
-    "endpoint_finished": StepEntry("steps.endpoint.finish:FINISH_MOVE", "Finish", "list what is left"),
+    "endpoint_objects_moved": StepEntry(
+        "maintenance.endpoint.steps.objects:MOVE_OBJECTS", "Finish", "update objects in the cluster"
+    ),
+    "endpoint_written": StepEntry(
+        "maintenance.endpoint.steps.local_files:WRITE_ENDPOINT", "Finish", "write this machine's files"
+    ),
+    "endpoint_finished": StepEntry("maintenance.endpoint.steps.finish:FINISH_MOVE", "Finish", "list what is left"),
     "nodes_cordoned": StepEntry("steps.drain.cordon:CORDON_NODES", "Cordon", "stop scheduling pods"),
     "nodes_drained": StepEntry(
         "steps.drain.drain_nodes:DRAIN_NODES",
@@ -355,100 +371,131 @@ STEPS = {
         "cloud.steps.pools:DELETE_POOL", "Remove", "delete the pool with its machines", {"deletes-pool"}
     ),
     "nodes_cordoned_for_reboot": StepEntry(
-        "steps.reboot.nodes:CORDON_FOR_REBOOT", "Reboot", "cordon", {"cordons-for-maintenance"}
+        "maintenance.reboot.steps.nodes:CORDON_FOR_REBOOT", "Reboot", "cordon", {"cordons-for-maintenance"}
     ),
     "hosts_out_of_service": StepEntry(
-        "steps.reboot.service:TAKE_OUT_OF_SERVICE",
+        "maintenance.reboot.steps.service:TAKE_OUT_OF_SERVICE",
         "Reboot",
         "take out of service",
         {"disables-backend", "moves-vip"},
         rights={"read-api-endpoints"},
     ),
-    "command_run": StepEntry("steps.reboot.hosts:RUN_COMMAND", "Reboot", "run the command"),
-    "reboot_requested": StepEntry("steps.reboot.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
-    "hosts_booted": StepEntry("steps.reboot.hosts:WAIT_FOR_BOOT", "Reboot", "wait for a new boot ID"),
+    "command_run": StepEntry("maintenance.reboot.steps.hosts:RUN_COMMAND", "Reboot", "run the command"),
+    "reboot_requested": StepEntry("maintenance.reboot.steps.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
+    "hosts_booted": StepEntry("maintenance.reboot.steps.hosts:WAIT_FOR_BOOT", "Reboot", "wait for a new boot ID"),
     "hosts_in_service": StepEntry(
-        "steps.reboot.service:PUT_IN_SERVICE", "Reboot", "put in service", {"disables-backend", "returns-vip"}
+        "maintenance.reboot.steps.service:PUT_IN_SERVICE",
+        "Reboot",
+        "put in service",
+        {"disables-backend", "returns-vip"},
     ),
     "nodes_uncordoned": StepEntry(
-        "steps.reboot.nodes:UNCORDON_AFTER_REBOOT", "Reboot", "uncordon", {"awaits-evicted-pods"}
+        "maintenance.reboot.steps.nodes:UNCORDON_AFTER_REBOOT", "Reboot", "uncordon", {"awaits-evicted-pods"}
     ),
     "binaries_staged": StepEntry(
-        "steps.upgrade.files:STAGE_BINARIES", "Upgrade", "copy the new binaries", {"stages-binaries"}
+        "maintenance.upgrade.steps.files:STAGE_BINARIES", "Upgrade", "copy the new binaries", {"stages-binaries"}
     ),
     "member_upgraded": StepEntry(
-        "steps.upgrade.control_plane:UPGRADE_MEMBER",
+        "maintenance.upgrade.steps.control_plane:UPGRADE_MEMBER",
         "Upgrade",
         "upgrade etcd",
         {"disables-backend", "pauses-api-servers"},
     ),
     "etcd_version_written": StepEntry(
-        "steps.upgrade.files:WRITE_ETCD_VERSION",
+        "maintenance.upgrade.steps.files:WRITE_ETCD_VERSION",
         "Upgrade",
         "write etcd's version to the inventory",
         {"writes-versions"},
     ),
     "apiserver_upgraded": StepEntry(
-        "steps.upgrade.control_plane:UPGRADE_API_SERVER", "Upgrade", "upgrade the API server", {"disables-backend"}
+        "maintenance.upgrade.steps.control_plane:UPGRADE_API_SERVER",
+        "Upgrade",
+        "upgrade the API server",
+        {"disables-backend"},
     ),
     "controllers_upgraded": StepEntry(
-        "steps.upgrade.control_plane:UPGRADE_CONTROLLERS", "Upgrade", "upgrade the controller manager and the scheduler"
+        "maintenance.upgrade.steps.control_plane:UPGRADE_CONTROLLERS",
+        "Upgrade",
+        "upgrade the controller manager and the scheduler",
     ),
     "versions_written": StepEntry(
-        "steps.upgrade.files:WRITE_VERSIONS", "Upgrade", "write the new versions to the inventory", {"writes-versions"}
+        "maintenance.upgrade.steps.files:WRITE_VERSIONS",
+        "Upgrade",
+        "write the new versions to the inventory",
+        {"writes-versions"},
     ),
-    "dns_upgraded": StepEntry("steps.upgrade.dns:UPGRADE_DNS", "Upgrade", "upgrade CoreDNS", {"writes-versions"}),
+    "dns_upgraded": StepEntry(
+        "maintenance.upgrade.steps.dns:UPGRADE_DNS", "Upgrade", "upgrade CoreDNS", {"writes-versions"}
+    ),
     "upgrade_recovered": StepEntry(
-        "steps.upgrade.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back", {"recovers-upgrade"}
+        "maintenance.upgrade.steps.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back", {"recovers-upgrade"}
     ),
     "node_upgraded": StepEntry(
-        "steps.upgrade.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}
+        "maintenance.upgrade.steps.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}
     ),
-    "upgrade_finished": StepEntry("steps.upgrade.files:FINISH_UPGRADE", "Upgrade nodes", ""),
-    "hosts_fenced": StepEntry("steps.reboot.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
-    "etcd_compacted": StepEntry("steps.etcd.defrag:COMPACT_ETCD", "Prepare", "compact"),
+    "upgrade_finished": StepEntry("maintenance.upgrade.steps.files:FINISH_UPGRADE", "Upgrade nodes", ""),
+    "hosts_fenced": StepEntry("maintenance.reboot.steps.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
+    "etcd_compacted": StepEntry("maintenance.defrag.steps:COMPACT_ETCD", "Prepare", "compact"),
     "member_defragmented": StepEntry(
-        "steps.etcd.defrag:DEFRAGMENT_MEMBER", "Defragment", "rewrite the database, catch up", {"blocks-member"}
+        "maintenance.defrag.steps:DEFRAGMENT_MEMBER", "Defragment", "rewrite the database, catch up", {"blocks-member"}
     ),
-    "alarm_disarmed": StepEntry("steps.etcd.defrag:DISARM_ALARM", "Finish", "disarm the alarm NOSPACE"),
-    "control_plane_installed": StepEntry("steps.restore.services:INSTALL_CONTROL_PLANE", "Prepare", "install files"),
-    "data_proven": StepEntry("steps.restore.data:PROVE_DATA", "Prepare", "start etcd on a copy of the data"),
-    "data_staged": StepEntry("steps.restore.data:STAGE_DATA", "Prepare", "restore it into a new directory"),
+    "alarm_disarmed": StepEntry("maintenance.defrag.steps:DISARM_ALARM", "Finish", "disarm the alarm NOSPACE"),
+    "control_plane_installed": StepEntry(
+        "maintenance.restore.steps.services:INSTALL_CONTROL_PLANE", "Prepare", "install files"
+    ),
+    "data_proven": StepEntry(
+        "maintenance.restore.steps.data:PROVE_DATA", "Prepare", "start etcd on a copy of the data"
+    ),
+    "data_staged": StepEntry("maintenance.restore.steps.data:STAGE_DATA", "Prepare", "restore it into a new directory"),
     "control_plane_halted": StepEntry(
-        "steps.restore.services:HALT_CONTROL_PLANE", "Replace", "stop the control plane", {"halts-control-plane"}
+        "maintenance.restore.steps.services:HALT_CONTROL_PLANE",
+        "Replace",
+        "stop the control plane",
+        {"halts-control-plane"},
     ),
     "lost_hosts_fenced": StepEntry(
-        "steps.restore.fence:FENCE_LOST_HOSTS",
+        "maintenance.restore.steps.fence:FENCE_LOST_HOSTS",
         "Replace",
         "fence the lost hosts",
         {"fences-lost-hosts", "sets-backends"},
     ),
-    "data_swapped": StepEntry("steps.restore.data:SWAP_DATA", "Replace", "swap the data", {"swaps-data"}),
-    "members_started": StepEntry("steps.restore.services:START_MEMBERS", "Start", "etcd"),
-    "api_servers_started": StepEntry("steps.restore.api_servers:START_API_SERVERS", "Start", "API servers"),
-    "nodes_repaired": StepEntry("steps.restore.nodes:REPAIR_NODES", "Start", "repair Nodes", {"repairs-nodes"}),
+    "data_swapped": StepEntry("maintenance.restore.steps.data:SWAP_DATA", "Replace", "swap the data", {"swaps-data"}),
+    "members_started": StepEntry("maintenance.restore.steps.services:START_MEMBERS", "Start", "etcd"),
+    "api_servers_started": StepEntry("maintenance.restore.steps.api_servers:START_API_SERVERS", "Start", "API servers"),
+    "nodes_repaired": StepEntry(
+        "maintenance.restore.steps.nodes:REPAIR_NODES", "Start", "repair Nodes", {"repairs-nodes"}
+    ),
     "pod_addresses_renewed": StepEntry(
-        "steps.restore.addresses:RENEW_POD_ADDRESSES", "Start", "check pod addresses", {"renews-pod-addresses"}
+        "maintenance.restore.steps.addresses:RENEW_POD_ADDRESSES",
+        "Start",
+        "check pod addresses",
+        {"renews-pod-addresses"},
     ),
-    "masters_started": StepEntry("steps.restore.services:START_MASTERS", "Start", "controllers"),
-    "lease_taken_over": StepEntry("steps.restore.records:TAKE_OVER_LEASE", "Start", "take the Lease"),
-    "old_journals_deleted": StepEntry("steps.restore.records:DELETE_OLD_JOURNALS", "Start", "delete outdated journals"),
-    "vip_rebuilt": StepEntry("steps.restore.fence:REBUILD_VIP", "Start", "load balancer and VIP"),
+    "masters_started": StepEntry("maintenance.restore.steps.services:START_MASTERS", "Start", "controllers"),
+    "lease_taken_over": StepEntry("maintenance.restore.steps.records:TAKE_OVER_LEASE", "Start", "take the Lease"),
+    "old_journals_deleted": StepEntry(
+        "maintenance.restore.steps.records:DELETE_OLD_JOURNALS", "Start", "delete outdated journals"
+    ),
+    "vip_rebuilt": StepEntry("maintenance.restore.steps.fence:REBUILD_VIP", "Start", "load balancer and VIP"),
     "rebuilt_hosts_written": StepEntry(
-        "steps.restore.records:WRITE_REBUILT_HOSTS", "Finish", "write the inventory", {"adds-to-inventory"}
+        "maintenance.restore.steps.records:WRITE_REBUILT_HOSTS", "Finish", "write the inventory", {"adds-to-inventory"}
     ),
-    "lost_nodes_deleted": StepEntry("steps.restore.records:DELETE_LOST_NODES", "Finish", "delete the lost Nodes"),
+    "lost_nodes_deleted": StepEntry(
+        "maintenance.restore.steps.records:DELETE_LOST_NODES", "Finish", "delete the lost Nodes"
+    ),
     "restored_objects_moved": StepEntry(
-        "steps.restore.endpoint:MOVE_RESTORED_OBJECTS",
+        "maintenance.restore.steps.endpoint:MOVE_RESTORED_OBJECTS",
         "Reconfigure",
         "replace former endpoints",
         {"moves-restored-objects"},
     ),
-    "nodes_reconnected": StepEntry("steps.restore.kubelets:RECONNECT_NODES", "Reconfigure", "reconnect repaired nodes"),
-    "restore_verified": StepEntry(
-        "steps.restore.finish:VERIFY_RESTORE", "Verify", "read a Secret, smoke test", {"evicts-dns"}
+    "nodes_reconnected": StepEntry(
+        "maintenance.restore.steps.kubelets:RECONNECT_NODES", "Reconfigure", "reconnect repaired nodes"
     ),
-    "restore_finished": StepEntry("steps.restore.finish:FINISH_RESTORE", "Verify", "list what differs"),
+    "restore_verified": StepEntry(
+        "maintenance.restore.steps.finish:VERIFY_RESTORE", "Verify", "read a Secret, smoke test", {"evicts-dns"}
+    ),
+    "restore_finished": StepEntry("maintenance.restore.steps.finish:FINISH_RESTORE", "Verify", "list what differs"),
     "pool_sized": StepEntry("cloud.steps.resize_pool:RESIZE_POOL", "Scale", "resize the pool"),
     "pool_nodes_ready": StepEntry(
         "cloud.steps.wait_for_nodes:WAIT_FOR_NODES", "Scale", "wait until the nodes are Ready"

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.facts.running import APISERVER, ETCD
-from scaler.facts.scripts import parity
+from scaler.host.read import parity
 from scaler.model.names import is_address
 from scaler.pki import bundles, names
 from scaler.preflight.parity.setups import as_text, is_secret

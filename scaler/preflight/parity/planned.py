@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Text
 from scaler.facts.running import APISERVER, ETCD
-from scaler.facts.scripts import parity
 from scaler.gateways.ansible import templates
+from scaler.host.read import parity
 from scaler.model import profiles
 from scaler.pki import bundles
 from scaler.preflight.parity import setups

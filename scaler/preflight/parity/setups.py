@@ -14,10 +14,10 @@ from scaler.errors import ScalerError
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Location
 from scaler.facts.running import ETCD
-from scaler.facts.scripts import parity
 from scaler.gateways.ansible.etcd_settings import SECTIONS
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.ssh import host_script, on_each
+from scaler.host.read import parity
 from scaler.model import profiles
 from scaler.model.base import Value
 

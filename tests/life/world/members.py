@@ -6,8 +6,8 @@ import json
 import shutil
 from typing import TYPE_CHECKING, Any
 
-from scaler.facts.scripts.etcd import database as etcd_database
-from scaler.facts.scripts.etcd import log as etcd_log
+from scaler.host.read.etcd import database as etcd_database
+from scaler.host.read.etcd import log as etcd_log
 from scaler.model.etcd import SnapshotStatus
 from tests.fakes import restore
 from tests.fakes.control_plane import ETCD, FakeControlPlane, Machine

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.facts.components.model import HostProperties
-from scaler.facts.scripts import components
-from scaler.facts.scripts.common import Process
+from scaler.host.common import Process
+from scaler.host.read import components
 from scaler.model.state import Node
 from tests.unit.adopt import readings
 from tests.unit.adopt.readings import found, value

@@ -8,8 +8,8 @@ import pytest
 
 from scaler.adopt import commands, installer
 from scaler.errors import InputError
-from scaler.facts.scripts.adopt import has_marker
 from scaler.gateways import inventory
+from scaler.host.read.adopt import has_marker
 from tests.unit.adopt import readings
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from scaler.app.status.masquerade import find_missing
 from scaler.app.workers import add as add_node
 from scaler.autoscaler.node_template import template
 from scaler.facts.running import Running
-from scaler.facts.scripts import running
 from scaler.gateways.ssh import SshResult
+from scaler.host.read import running
 from scaler.install.installer import node_installer
 from scaler.model.node_features import FILES, MASQUERADE, RESERVE, mark
 from scaler.model.state import Node

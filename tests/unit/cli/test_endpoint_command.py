@@ -11,8 +11,8 @@ import pytest
 from scaler.engine.journal import Journal
 from scaler.facts import api_clients
 from scaler.gateways.kube import endpoint, resources
+from scaler.maintenance.endpoint.steps import finish
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
-from scaler.steps.endpoint import finish
 from tests.fakes.certificates import certificates_of
 from tests.fakes.endpoint import MovingCluster
 from tests.messages import naming

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.facts import boot
 from scaler.gateways.ssh import SshResult
+from scaler.maintenance.reboot import facts as boot
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.control_plane import APISERVER, KEEPALIVED
 from tests.fakes.controllers import Controllers

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.reboot.repair import SKIP_ANNOTATION, limit
+from scaler.maintenance.reboot.repair import SKIP_ANNOTATION, limit
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, run_json
 from tests.unit.cli.pools import break_nodes, change, fleet, hang, set_versions, workers

@@ -15,9 +15,9 @@ from scaler.install.workers import WorkerInstaller
 from scaler.jobs import guards as job_guards
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
+from scaler.maintenance.reboot.steps.hosts import FENCE_HOSTS, WAIT_FOR_BOOT
 from scaler.plan.plan import NodeEntries
 from scaler.steps.power.standby import POWER_ON_HOSTS
-from scaler.steps.reboot.hosts import FENCE_HOSTS, WAIT_FOR_BOOT
 from scaler.steps.workers.register_nodes import REGISTER_NODES
 from tests.messages import naming
 from tests.unit.app.workers.powered import Site, scaler, site

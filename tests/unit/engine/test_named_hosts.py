@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.steps.reboot.hosts import RunCommand
+from scaler.maintenance.reboot.steps.hosts import RunCommand
 from tests.unit.cli.pools import change, fleet
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from scaler.facts import credentials
 from scaler.facts.credentials import ClusterIdentity
 from scaler.facts.node_parts import Parts
-from scaler.facts.scripts import credentials as script
+from scaler.host.read import credentials as script
 from scaler.pki import certificates
 from scaler.pki.certificates import CertificateSubject
 from tests.fakes.context import host

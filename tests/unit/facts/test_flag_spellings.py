@@ -2,7 +2,7 @@
 
 import pytest
 
-from scaler.facts.scripts.running import QUOTA
+from scaler.host.read.running import QUOTA
 from scaler.install.reference.control_plane import from_flags
 
 

@@ -20,9 +20,9 @@ from scaler.app.status import collect
 from scaler.autoscaler.externalgrpc.server import Certificates, listen
 from scaler.errors import InputError
 from scaler.facts.credentials import ClusterIdentity
-from scaler.facts.scripts import existing, probe
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import https
+from scaler.host.read import existing, probe
 from scaler.install import credentials
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue

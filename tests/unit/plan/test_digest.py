@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from scaler.maintenance.reboot import recipe as reboot
 from scaler.model.inventory import Host
 from scaler.plan.digest import IGNORED, digest_of
 from scaler.plan.plan import Plan, Reboots
-from scaler.plan.recipes import reboot
 from tests.unit import examples
 
 

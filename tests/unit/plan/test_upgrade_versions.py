@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from scaler.errors import InputError, PreflightError
+from scaler.maintenance.upgrade.versions import Patches, choose, parse_request
 from scaler.model.component_versions import newest, table
 from scaler.model.versions import facts, newest_row, parts, release
-from scaler.plan.upgrade_versions import Patches, choose, parse_request
 from tests.messages import naming
 from tests.unit.examples import settings
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from scaler.facts.scripts.node import setup as node_setup
-from scaler.facts.scripts.node.setup import CERTS, CONFIG
+from scaler.host.read.node import setup as node_setup
+from scaler.host.read.node.setup import CERTS, CONFIG
 from scaler.model.facts import NodeSetup
 from scaler.preflight import Finding, examine
 from scaler.preflight.resolv_conf import DEFAULT, RESOLVED

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts.scripts import parity
+from scaler.host.read import parity
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison, compared_files
 from tests.fakes.context import host

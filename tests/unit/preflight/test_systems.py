@@ -14,9 +14,9 @@ from hypothesis import settings as fuzzing
 from hypothesis import strategies as st
 
 from scaler.app import preflight
-from scaler.facts.scripts import system
-from scaler.facts.scripts.transfer.elf import glibc_needed
 from scaler.gateways.local import releases
+from scaler.host.change.transfer.elf import glibc_needed
+from scaler.host.read import system
 from scaler.install.binaries import worker_binaries
 from scaler.model.firewalld import Zone
 from scaler.model.state import NO_CLUSTER

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.facts import certificates as facts
-from scaler.facts.scripts import certificates as script
-from scaler.facts.scripts.common import Process
-from scaler.facts.scripts.components import PLACES
+from scaler.host.common import Process
+from scaler.host.read import certificates as script
+from scaler.host.read.components import PLACES
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, issue, new_ca
 from tests.fakes.context import host, settings

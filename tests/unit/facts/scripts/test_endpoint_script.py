@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from scaler.facts.endpoint import HostKubeconfigs
-from scaler.facts.scripts import endpoint as script
+from scaler.host.change import endpoint as script
+from scaler.maintenance.endpoint.facts import HostKubeconfigs
 from scaler.plan.endpoint_change import EndpointChange
 from tests.fakes import context
 

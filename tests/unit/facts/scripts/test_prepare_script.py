@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scaler.facts.scripts import prepare
+from scaler.host.change import prepare
 
 if TYPE_CHECKING:
     from pathlib import Path

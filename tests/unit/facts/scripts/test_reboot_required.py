@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts.scripts import boot
+from scaler.host.read import boot
 
 if TYPE_CHECKING:
     from pathlib import Path

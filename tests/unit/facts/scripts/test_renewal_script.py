@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 import pytest
 from scaler_edits import Written  # type: ignore[import-not-found]
 
-from scaler.facts.scripts import renewal
-from scaler.facts.scripts.certificates import fingerprint
 from scaler.gateways.ssh import host_script
+from scaler.host.change import renewal
+from scaler.host.read.certificates import fingerprint
 from scaler.pki.certificates import new_ca
 from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine

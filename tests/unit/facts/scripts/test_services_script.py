@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts.scripts import services
+from scaler.host.read import services
 
 if TYPE_CHECKING:
     from pytest_httpserver import HTTPServer

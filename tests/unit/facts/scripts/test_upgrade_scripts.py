@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.facts.scripts.common import digest
-from scaler.facts.scripts.upgrade import installed, previous
+from scaler.host.change.upgrade import previous
+from scaler.host.common import digest
+from scaler.host.read.upgrade import installed
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.gateways import inventory
-from scaler.steps.upgrade.files import write_versions
+from scaler.maintenance.upgrade.steps.files import write_versions
 from tests.unit.gateways.inventory.files import CLUSTER
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.errors import PreflightError
-from scaler.facts.scripts import probe
 from scaler.gateways.local.process import run
 from scaler.gateways.ssh import SshResult, addresses
+from scaler.host.read import probe
 from tests.fakes.networks import TableSsh
 from tests.messages import naming
 from tests.unit.examples import N1

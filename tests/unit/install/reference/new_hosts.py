@@ -7,8 +7,8 @@ from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.facts.scripts import identity
 from scaler.gateways.ssh import SshResult
+from scaler.host.read import identity
 from scaler.install.reference import system
 from scaler.plan.plan import FromModel
 from tests.fakes.context import Fakes, host, hosts

@@ -11,8 +11,8 @@ import trustme
 
 from scaler import steps
 from scaler.errors import PreflightError
-from scaler.facts.scripts.files import ACCEPT_RA
 from scaler.gateways.ssh import SshResult, host_files
+from scaler.host.read.files import ACCEPT_RA
 from scaler.install.installer import node_installer
 from scaler.install.reference import master, master_bundle, master_credentials, workers
 from scaler.install.reference.component_files import ComponentFiles, FoundFile

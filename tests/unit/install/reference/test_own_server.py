@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from scaler.facts.scripts import files
-from scaler.facts.scripts.common import Socket
+from scaler.host.common import Socket
+from scaler.host.read import files
 from scaler.install.reference import master, master_credentials
 from scaler.install.reference.component_files import ComponentFiles, FoundFile, FoundKubeconfig
 from scaler.install.reference.master_bundle import master_files

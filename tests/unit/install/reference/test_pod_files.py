@@ -12,8 +12,8 @@ import pytest
 
 from scaler.adopt.workers import Workers, with_pod_files
 from scaler.errors import PreflightError
-from scaler.facts.scripts import pod_files as script
 from scaler.gateways.ssh import SshResult
+from scaler.host.read import pod_files as script
 from scaler.install.reference import bundle, pod_files, stored
 from scaler.install.reference.build import build
 from scaler.install.reference.workers import ModelWorkers

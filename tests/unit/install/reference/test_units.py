@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.facts.scripts import boot, files
+from scaler.host.read import boot, files
 from scaler.install.reference import bundle
 from scaler.install.reference.build import differences
 from scaler.install.reference.component_files import ComponentFiles, FoundFile

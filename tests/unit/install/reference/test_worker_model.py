@@ -9,7 +9,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from scaler.errors import InputError, PreflightError
-from scaler.facts.scripts import files as files_script
+from scaler.host.read import files as files_script
 from scaler.install.reference import stored
 from scaler.install.reference.build import differences
 from scaler.install.reference.bundle import with_renewal

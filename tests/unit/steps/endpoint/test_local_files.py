@@ -16,8 +16,8 @@ from scaler.gateways import inventory
 from scaler.gateways.local import files as local
 from scaler.gateways.local.process import run
 from scaler.install.reference import stored
+from scaler.maintenance.endpoint.steps.local_files import WRITE_ENDPOINT, changed_files
 from scaler.plan.endpoint_change import EndpointChange
-from scaler.steps.endpoint.local_files import WRITE_ENDPOINT, changed_files
 from tests.fakes.context import Fakes
 from tests.messages import naming
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.errors import StepError
+from scaler.maintenance.endpoint.steps.objects import MOVE_OBJECTS, find_objects
 from scaler.plan.endpoint_change import EndpointChange
-from scaler.steps.endpoint.objects import MOVE_OBJECTS, find_objects
 from tests.fakes.context import Fakes, host
 from tests.messages import naming
 

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import StepError
-from scaler.facts.scripts.etcd import start
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.ssh import SshResult
+from scaler.host.change.etcd import start
 from scaler.steps import units
 from tests.fakes.control_plane import ETCD, FakeControlPlane
 

@@ -1,0 +1,1 @@
+"""Restore the data of an etcd member, and fence lost members."""

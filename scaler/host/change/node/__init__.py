@@ -1,0 +1,1 @@
+"""Change the runtime, the kubelet and the pod network of a node."""

@@ -1,0 +1,1 @@
+"""Keep and restore the files that an upgrade replaces."""

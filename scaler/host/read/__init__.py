@@ -1,0 +1,1 @@
+"""Operations that only read a host."""

@@ -1,0 +1,324 @@
+"""Plan the renewal of certificates, also on a cluster where they have expired and nothing answers but SSH."""
+
+from __future__ import annotations
+
+import os
+from datetime import timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app.certs.listing import choose_hosts
+from scaler.drivers import lb
+from scaler.engine.journal import state_dir
+from scaler.errors import GuardError, InputError, PartialError, PreflightError, UnreachableError
+from scaler.facts.certificates import needs_restart
+from scaler.gateways.clock import wait_while
+from scaler.host.common import CONTROL_PLANE
+from scaler.host.read.certificates import SERVICES
+from scaler.install.certificates import etcd_and_masters, signer_for, survey
+from scaler.maintenance.certs import recipe as renew_certificates
+from scaler.model.certificates import HERE, DueCertificate, Renewal
+from scaler.model.summaries import by_host, host_list, shown
+from scaler.pki.certificates import BACKDATE, LEAF_LIFE
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from datetime import datetime
+
+    from scaler.app.session import Session
+    from scaler.errors import ScalerError
+    from scaler.facts.certificates import FoundCertificate
+    from scaler.install.certificates import Survey
+    from scaler.model.inventory import Cluster, Host
+    from scaler.pki.renewal import Signer
+    from scaler.plan.plan import Plan
+
+# A host whose clock is further behind would find a new certificate "not yet valid".
+CLOCK_SECONDS = BACKDATE.total_seconds() / 2
+_API_SECONDS = 3.0
+_NAMED = 4
+_RENEW_CA = "scaler certs renew --ca"
+
+
+class RenewalOptions(NamedTuple):
+    """What is renewed: what ends ``within`` this time, or ``everything``; CAs only with ``ca``.
+
+    ``planned`` are the fingerprints that an earlier run was to renew. ``runtime_restarts`` are the hosts whose
+    container runtime may restart. ``command`` is the command that has these options, for hints.
+    """
+
+    within: timedelta
+    everything: bool = False
+    ca: bool = False
+    planned: Collection[str] = ()
+    runtime_restarts: Collection[str] = ()
+    command: str = "scaler certs renew"
+
+
+def prepare(
+    session: Session, names: Sequence[str], options: RenewalOptions, *, progress: Callable[[str], None]
+) -> Plan:
+    """Read the named hosts, or all, and return the plan; nothing is changed."""
+    if names and options.ca:
+        raise InputError("--ca takes no HOST: every host has a copy of the CA", hint=_RENEW_CA)
+    return _plan(session, choose_hosts(session.cluster, names), options, progress, named=bool(names))
+
+
+def replan(session: Session, intended: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Return the plan for the certificates of ``intended`` that are still in place, and for what it has left to do."""
+    names = {host.name for host in intended.hosts}
+    hosts = [host for host in choose_hosts(session.cluster, ()) if host.name in names]
+    renewal = intended.renewal or Renewal()
+    planned = {each.fingerprint for each in renewal.due}
+    options = RenewalOptions(timedelta(), planned=planned, runtime_restarts=renewal.runtime_restarts)
+    return _plan(session, hosts, options, progress, named=True)
+
+
+def error(
+    plan: Plan, options: RenewalOptions, cluster: Cluster, now: datetime, *, named: bool = False
+) -> ScalerError | None:
+    """Return an error if a certificate that ends soon stays, or if a master, member or ``named`` host was not read."""
+    renewal = plan.renewal or Renewal()
+    urgent = [each.host for each in renewal.left if each.ends < now + options.within]
+    control_plane = {host.name for host in etcd_and_masters(cluster)}
+    unread = [name for name in renewal.away if named or name in control_plane]
+    if not urgent and not unread:
+        return None
+    return PartialError(
+        "not all certificates are renewed on " + host_list([*urgent, *unread]),
+        hint="fix what the warnings name, then run the same command again",
+    )
+
+
+def _plan(
+    session: Session, hosts: Sequence[Host], options: RenewalOptions, progress: Callable[[str], None], *, named: bool
+) -> Plan:
+    cluster = session.cluster
+    progress("reading the certificates of " + host_list(host.name for host in (*etcd_and_masters(cluster), *hosts)))
+    read = survey(session.ssh, session.clock, cluster, hosts, state_dir() / cluster.name)
+    away = unusable_hosts(cluster, read)
+    chosen = {HERE, *(host.name for host in hosts)} - away.keys()
+    selection = _Selection(read, signer_for(session.ssh, session.clock, cluster, read), options, session.clock.now())
+    selection.choose(chosen, all_here=not named)
+    restarts = {name: units for name in chosen if (units := selection.restarts(name))}
+    changed = {*restarts, *(each.entry.host for each in selection.due)}
+    changed |= {name for name in chosen if read.found[name].unfinished}
+    planned = [host for host in hosts if host.name in changed]
+    runtimes = _check_runtimes(selection, planned, options)
+    renewal = Renewal(
+        due=tuple(_as_due(each, new_ends=selection.new_end(each)) for each in selection.due),
+        restarts={host.name: restarts[host.name] for host in hosts if host.name in restarts},
+        left=tuple(selection.left.values()),
+        away={host.name: away[host.name] for host in hosts if host.name in away},
+        runtime_restarts=tuple(runtimes),
+    )
+    broken, without_api = _diagnose(session, selection, changed) if changed or selection.left else ([], False)
+    warnings = [*_left_warnings(renewal), *_outage_warnings(cluster, renewal, broken), *runtimes.values()]
+    warnings += _network_warnings(selection)
+    plan = renew_certificates.plan(
+        cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
+    )
+    return session.with_balancers(plan)
+
+
+def unusable_hosts(cluster: Cluster, read: Survey) -> dict[str, str]:
+    """Return the hosts that are left out, with the reason; raises an error without a master, or for a wrong clock."""
+    if all(master.name in read.away for master in cluster.masters):
+        reasons = by_host((master.name, read.away[master.name].with_hint) for master in cluster.masters)
+        raise UnreachableError("no master was read:\n" + reasons, hint="nothing was changed")
+    clocks = {
+        name: f"{name}: its clock differs from this machine's by {offset:.0f} s"
+        for name, offset in read.offsets.items()
+        if offset > CLOCK_SECONDS
+    }
+    if wrong := [clocks[host.name] for host in etcd_and_masters(cluster) if host.name in clocks]:
+        raise PreflightError("\n".join(wrong), hint="set up chrony or systemd-timesyncd on both; nothing was changed")
+    return {name: e.with_hint for name, e in read.away.items()} | clocks
+
+
+class _Selection:
+    """Decide which certificates are ``due``, and which of those that should be are ``left``."""
+
+    def __init__(self, read: Survey, signer: Signer, options: RenewalOptions, now: datetime) -> None:
+        self.read, self.now, self._signer, self._options = read, now, signer, options
+        self.due: list[FoundCertificate] = []
+        self.left: dict[tuple[str, str], DueCertificate] = {}
+        self._restarts: dict[str, set[str]] = {}
+        # What a process serves is renewed in its file.
+        self.every = [each for each in read.certificates() if each.entry.source == "file" or each.entry.kind != "leaf"]
+
+    def choose(self, hosts: Collection[str], *, all_here: bool) -> None:
+        """Decide about the certificates of ``hosts``; ``everything`` includes this machine's only with ``all_here``."""
+        own = [each for each in self.every if each.entry.host in hosts]
+        issuers = {each.entry.issuer for each in self.every if each.entry.kind == "leaf"}
+        for each in own:
+            if each.entry.kind == "ca":
+                self._choose_ca(each, signs=each.entry.subject in issuers)
+        for each in own:
+            everything = self._options.everything and (all_here or each.entry.host != HERE)
+            if each.entry.kind != "ca" and (everything or self._is_due(each) or self._ends_with_old_ca(each)):
+                self._add(each, "" if each.entry.kind == "loopback" else self._why_not(each))
+
+    def restarts(self, host: str) -> tuple[str, ...]:
+        """Return the services of ``host`` that are restarted, in order."""
+        found = self.read.found[host]
+        names = found.stale | self._restarts.get(host, set())
+        return tuple(name for name in SERVICES if name in names and found.services[name].unit)
+
+    def new_end(self, each: FoundCertificate) -> datetime | None:
+        """Return the end of a due certificate's successor; the API server decides that of its loopback certificate."""
+        if each.entry.kind == "ca":
+            return self._signer.renew_ca(each.parsed).not_valid_after_utc
+        return self._signer.planned_end(each.parsed) if each.entry.kind == "leaf" else None
+
+    def expired(self) -> set[str]:
+        """Return the hosts that have or serve an expired certificate; an old CA in a bundle does no harm."""
+        cas = {each.entry.fingerprint for each in self.due} | {each.fingerprint for each in self.left.values()}
+        served = [each for host in self.read.found.values() for each in host.certificates if each.entry.stale]
+        entries = (each.entry for each in (*self.every, *served) if each.entry.ends < self.now)
+        return {each.host for each in entries if each.kind != "ca" or each.fingerprint in cas}
+
+    def _is_due(self, each: FoundCertificate) -> bool:
+        return each.entry.fingerprint in self._options.planned or each.entry.ends < self.now + self._options.within
+
+    def _ends_with_old_ca(self, each: FoundCertificate) -> bool:
+        issuer = self._signer.issuer(each.parsed)
+        return issuer is not None and issuer in self._signer.due and each.entry.ends >= issuer.not_valid_after_utc
+
+    def _choose_ca(self, each: FoundCertificate, *, signs: bool) -> None:
+        options, entry, newest = self._options, each.entry, self._signer.newest(each.parsed)
+        if newest != each.parsed:
+            # A host was off when its CA was renewed, or a run was interrupted. A bundle may have both on purpose.
+            neighbours = self.read.found[entry.host].certificates
+            if any(other.parsed == newest and other.entry.what == entry.what for other in neighbours):
+                return
+        # In its last year, a CA shortens the life of what it signs.
+        ending = newest.not_valid_after_utc < self.now + max(options.within, LEAF_LIFE)
+        wanted = entry.fingerprint in options.planned or (options.ca and (ending or options.everything))
+        if newest != each.parsed or (wanted and self._signer.can_sign(newest)):
+            self._add(each, "")
+        elif signs and (wanted or self._is_due(each)):
+            reason = f"it is a CA: {_RENEW_CA}" if self._signer.can_sign(newest) else self._no_key(each)
+            self.left.setdefault(("", entry.fingerprint), _as_due(each, reason))
+
+    def _why_not(self, each: FoundCertificate) -> str:
+        if not self._signer.can_sign(each.parsed):
+            return self._no_key(each)
+        end, day = self._signer.end(each.parsed), timedelta(days=1)
+        if end < self.now + LEAF_LIFE - day and end < max(self.now, each.entry.ends) + day:
+            return f"no certificate outlasts its CA, which ends on {end:%Y-%m-%d}: {_RENEW_CA}"
+        return ""
+
+    def _no_key(self, each: FoundCertificate) -> str:
+        return f"the key of {each.entry.issuer} is neither in pki_dir nor on the control plane; copy it into pki_dir"
+
+    def _add(self, each: FoundCertificate, reason: str) -> None:
+        entry, services = each.entry, self.read.found[each.entry.host].services
+        if in_pods := [name for name in entry.used_by if not services[name].unit]:
+            reason = f"{', '.join(in_pods)} has no systemd unit; for static pods use: kubeadm certs renew all"
+        if entry.host == HERE and not os.access(Path(entry.what).resolve().parent, os.W_OK):
+            reason = "this user cannot write to its directory"
+        if reason and entry.kind == "ca" and self._options.ca:
+            raise GuardError(f"{entry.host}: {entry.what} cannot be replaced: {reason}", hint="nothing was changed")
+        if reason:
+            self.left[entry.host, f"{entry.what} {entry.fingerprint}"] = _as_due(each, reason)
+            return
+        self.due.append(each)
+        self._signer.due.add(each.parsed)
+        restarted = (name for name in entry.used_by if needs_restart(name, entry.kind))
+        self._restarts.setdefault(entry.host, set()).update(restarted)
+
+
+def _as_due(each: FoundCertificate, reason: str = "", new_ends: datetime | None = None) -> DueCertificate:
+    fields = each.entry.model_dump(include=set(DueCertificate.model_fields))
+    return DueCertificate(**fields, reason=reason, new_ends=new_ends)
+
+
+def _check_runtimes(selection: _Selection, hosts: Iterable[Host], options: RenewalOptions) -> dict[str, str]:
+    """Return a warning for each host whose container runtime restarts; raises GuardError if that is not allowed."""
+    warnings = {}
+    for host in hosts:
+        restarts = selection.restarts(host.name)
+        # The run also restarts a component of the control plane that is down.
+        causes = [
+            f"{' and '.join(service.runtimes)} with {service.unit}"
+            for name, service in selection.read.found[host.name].services.items()
+            if service.runtimes and (name in restarts or (name in CONTROL_PLANE and not service.started))
+        ]
+        if causes:
+            warnings[host.name] = f"{host.name}: systemd restarts {', '.join(causes)}, which can stop all pods there"
+    if refused := [(name, why) for name, why in warnings.items() if name not in options.runtime_restarts]:
+        raise GuardError(
+            by_host(refused),
+            hint="nothing was changed; change the runtime's dependency to Wants=, or drain each node before you "
+            f"renew it by name; to accept the restart: {options.command} --allow-runtime-restart",
+        )
+    return warnings
+
+
+def _diagnose(session: Session, selection: _Selection, changed: Collection[str]) -> tuple[list[str], bool]:
+    """Return the hosts of the control plane that may be out of service, and whether the API does not answer.
+
+    Raises an error if it does not, and the renewal would not bring it back.
+    """
+    members, found = [host.name for host in etcd_and_masters(session.cluster)], selection.read.found
+    expired = selection.expired() & {HERE, *members}
+    probe = session.kube.within(_API_SECONDS).why_not_ready
+    why = wait_while(session.clock, probe, timeout=0 if expired else _API_SECONDS, every=1)
+    interrupted = {name for name in members if why and name in found and (found[name].unfinished or found[name].stale)}
+    broken = [name for name in members if name in changed and name in {*expired, *interrupted}]
+    if not why or not (changed or expired):
+        return broken, False
+    hopeless = [each for each in selection.left.values() if each.ends < selection.now and each.host in expired]
+    if hopeless and not (broken or HERE in expired & set(changed)):
+        raise PreflightError(
+            "\n".join([f"the API does not answer: {why}", *_why_left(hopeless)]),
+            hint="nothing was changed",
+        )
+    if others := [name for name in members if name in expired and name not in changed]:
+        raise PreflightError(
+            f"the API does not answer, and certificates have also expired on {', '.join(others)}",
+            hint="name no host: scaler certs renew",
+        )
+    if not broken and HERE not in expired:
+        raise UnreachableError(
+            f"the API does not answer, and no certificate of the control plane has expired: {why}",
+            hint="find the cause: scaler status",
+        )
+    return broken, True
+
+
+def _why_left(left: Iterable[DueCertificate]) -> Iterator[str]:
+    """Yield a sentence for each reason; the plan has each certificate."""
+    by_reason = dict[str, list[DueCertificate]]()
+    for each in left:
+        by_reason.setdefault(each.reason, []).append(each)
+    for reason, own in by_reason.items():
+        paths = list(dict.fromkeys(each.what for each in own))
+        named = ", ".join(paths[:_NAMED]) + (f" and {len(paths) - _NAMED} more" if paths[_NAMED:] else "")
+        hosts, ends = shown(host_list(each.host for each in own)), min(each.ends for each in own)
+        yield f"not renewed, first end {ends:%Y-%m-%d}: {named} on {hosts}: {reason}"
+
+
+def _network_warnings(selection: _Selection) -> Iterator[str]:
+    due = (each.entry for each in selection.due)
+    if entries := [each for each in due if each.what in selection.read.found[each.host].of_network]:
+        yield (
+            f"the CNI plugin's {', '.join(sorted({each.what for each in entries}))} is renewed only on the hosts. If a "
+            "Secret such as calico-etcd-secrets has a copy, put the new file into it and restart its pods before "
+            f"{min(each.ends for each in entries):%Y-%m-%d}"
+        )
+
+
+def _left_warnings(renewal: Renewal) -> Iterator[str]:
+    yield from _why_left(renewal.left)
+    yield from (f"{name} is left out: {why.removeprefix(f'{name}: ')}" for name, why in renewal.away.items())
+
+
+def _outage_warnings(cluster: Cluster, renewal: Renewal, broken: Collection[str]) -> Iterator[str]:
+    restarted = {service for name, services in renewal.restarts.items() if name not in broken for service in services}
+    balanced = cluster.masters[1:] and lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+    if "kube-apiserver" in restarted and not balanced:
+        yield "no load balancer has a second master: the API does not answer while its API server restarts"
+    if "etcd" in restarted and not cluster.etcd[2:]:
+        yield "etcd has fewer than 3 members: it takes no writes while one of them restarts"

@@ -1,0 +1,119 @@
+"""Renew the certificates of this machine and of workers, and delete the previous ones at the end."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError, UnreachableError
+from scaler.gateways.ssh import on_each
+from scaler.maintenance.certs.steps import files
+from scaler.maintenance.certs.steps.services import Restarts
+from scaler.steps.base import FixedDescription, NoUndo, without
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+_COPIES = (
+    "copy the new CA into kubeconfigs and other files that scaler does not know, and restart the pods that call the API"
+)
+
+
+class RenewLocalFiles:
+    """Ensure that the administrator's kubeconfig, pki_dir and the worker model have the new certificates."""
+
+    title = "Renew certificates on this machine"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        return [f"Replace those that are due in {settings.admin_kubeconfig}, in pki_dir and in a worker model."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Replace the certificates."""
+        del hosts
+        files.replace(context, None)
+        return {}
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Restore the previous certificates."""
+        del host
+        files.restore(context, None)
+        files.forget(context, None)
+
+
+class RenewWorkers:
+    """Ensure that each worker that answers has its new certificates and uses them."""
+
+    title = "Renew certificates of workers"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        pods = "" if plan.renewal and plan.renewal.runtime_restarts else "; pods keep running"
+        return [f"Replace the certificates, and restart the kubelet and kube-proxy if theirs are new{pods}."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Replace the certificates, and restart what uses previous ones."""
+        files.signer_of(context)
+
+        def renew(host: Host) -> None:
+            files.replace(context, host)
+            _restart(context, host)
+
+        return on_reachable(context, hosts, renew)
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Restore the previous certificates, and restart what uses the new ones."""
+        files.restore(context, host)
+        _restart(context, host)
+        files.forget(context, host)
+
+
+def _restart(context: StepContext, host: Host) -> None:
+    restarts = Restarts(context, host)
+    restarts.restart(restarts.pending)
+    restarts.verify()
+
+
+def on_reachable(
+    context: StepContext,
+    hosts: Sequence[Host],
+    work: Callable[[Host], None],
+    command: str = "scaler certs renew {host}",
+) -> Failures:
+    """Run ``work`` for all ``hosts``; one that does not answer has not failed, and is left for a later ``command``."""
+    failures = {}
+    for name, result in on_each(hosts, work).items():
+        if isinstance(result, UnreachableError):
+            context.postpone(name, f"{result.message}; when it answers: {command.format(host=name)}")
+        elif isinstance(result, ScalerError):
+            failures[name] = result.with_hint
+    return failures
+
+
+class DeletePrevious(FixedDescription, NoUndo):
+    """Ensure that no host keeps the certificates that were replaced."""
+
+    title = "Delete the previous certificates"
+    commits = "the previous certificates are deleted"
+    description = ("Delete the copies that were kept for a rollback.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Delete the records; a host that is left for later keeps its own, which has the restarts that it owes."""
+        due = context.plan.renewal.due if context.plan.renewal else ()
+        if ends := [each.ends for each in due if each.kind == "ca"]:
+            context.postpone("CA", f"before {min(ends):%Y-%m-%d}, {_COPIES}")
+        files.forget(context, None, of_all_runs=True)
+        reached = without(hosts, context.later)
+        return on_reachable(context, reached, lambda host: files.forget(context, host, of_all_runs=True))
+
+
+RENEW_LOCAL_FILES = RenewLocalFiles()
+RENEW_WORKERS = RenewWorkers()
+DELETE_PREVIOUS = DeletePrevious()

@@ -1,0 +1,1 @@
+"""Defragment the databases of etcd."""

@@ -1,0 +1,89 @@
+"""Find the members of etcd that need to be defragmented, and plan that."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import PreflightError
+from scaler.maintenance.defrag import recipe
+from scaler.maintenance.defrag import steps as defrag
+from scaler.model.etcd import Database
+from scaler.plan import quorum
+from scaler.steps.etcd import health
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.etcd import EtcdState, Member
+    from scaler.model.inventory import Host
+    from scaler.plan.plan import Plan
+
+
+def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
+    """Read the database of each member, and return the plan; nothing is changed.
+
+    Raises GuardError if etcd would lose quorum, or stay full because of a learner. Raises PreflightError if a disk is
+    too small, or if only members with an unsafe version need it.
+    """
+    progress("reading etcd's members")
+    etcd = session.etcd
+    state = health.with_quotas(etcd, etcd.inspect())
+    defrag.must_allow(state)
+    if state.is_full:
+        defrag.must_have_no_full_learner(session.cluster, state)
+    hosts = {member.id: host for host in session.cluster.etcd if (member := state.at(health.peer_url(host)))}
+    databases = {member: _database(state, member, hosts.get(member.id)) for member in state.members}
+    chosen = [member for member, each in databases.items() if not each.skipped]
+    defrag.must_allow(state, chosen)
+    unsafe = [each for each in databases.values() if each.skipped and each.skipped == recipe.why_unsafe(each)]
+    if not chosen and (unsafe or state.is_full):
+        raise PreflightError(
+            "\n".join(["no member of etcd can be defragmented:", *(each.description for each in databases.values())]),
+            hint="upgrade etcd, then run the same command again" if unsafe else "scaler status",
+        )
+    # How much a full etcd needs is only known after the compaction; the step checks it.
+    for member in () if state.is_full else chosen:
+        defrag.must_have_room(session.ssh, hosts[member.id], databases[member].used_bytes)
+    found = sorted(databases.values(), key=lambda each: each.member)
+    warnings = [*_warnings(state, found), *(f"{each.member} is skipped until its etcd is upgraded" for each in unsafe)]
+    return recipe.plan(session.cluster, found, full=state.is_full, warnings=warnings)
+
+
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    del plan
+    return prepare(session, progress=progress)
+
+
+def _database(state: EtcdState, member: Member, host: Host | None) -> Database:
+    name, status = host.name if host else member.called, state.status.get(member.id)
+    if member.learner or status is None or member.id not in state.healthy:
+        return Database(member=name, skipped="it is a learner" if member.learner else "it is not healthy")
+    database = Database(
+        member=name,
+        leader=member == state.leader,
+        version=status.version,
+        size_bytes=status.db_size,
+        unused_bytes=max(status.db_size - status.db_size_in_use, 0),
+        quota_bytes=health.quota_of(state, member),
+    )
+    why = "" if state.is_full else recipe.why_needless(database) or recipe.why_unsafe(database)
+    return database.model_copy(update={"skipped": why if host else "its host is not in the inventory's group etcd"})
+
+
+def _warnings(state: EtcdState, databases: Sequence[Database]) -> Iterator[str]:
+    if state.is_full:
+        yield "etcd is full and takes no writes; until the alarm is disarmed, only this machine is locked"
+        for each in databases:
+            if each.skipped:
+                yield f"{each.member} is skipped, and may raise the alarm again"
+            elif why := recipe.why_unsafe(each):
+                yield f"{each.member}: {why}; a snapshot is taken first"
+        return
+    if not quorum.tolerance(count := len(state.voting_members)) and not all(each.skipped for each in databases):
+        yield f"etcd tolerates no failure (voting members: {count}): the API waits while a member is defragmented"
+    for each in databases:
+        if recipe.is_near_quota(each, each.used_bytes):
+            fill = each.used_bytes / each.quota_bytes
+            yield f"{each.member}: the data in use takes {fill:.0%} of the quota; {defrag.MORE_SPACE}"

@@ -1,0 +1,159 @@
+"""Plan set-endpoint from the state of the hosts, so that a second run finds what the first one has left."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.app.load_balancers.checks import with_checks
+from scaler.errors import GuardError, InputError, ScalerError
+from scaler.gateways.ssh import on_each
+from scaler.maintenance.endpoint import facts, masters, target, unfinished
+from scaler.maintenance.endpoint import recipe as set_endpoint
+from scaler.maintenance.endpoint.steps.edits import change_in
+from scaler.maintenance.endpoint.steps.local_files import changed_files
+from scaler.maintenance.endpoint.steps.objects import find_objects
+from scaler.model.summaries import by_host, host_list
+from scaler.steps.base import without
+from scaler.steps.load_balancers.backends import read_backends
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.plan.plan import Plan
+
+
+def prepare(
+    session: Session, options: target.EndpointOptions, *, allow_runtime_restart: bool, progress: Callable[[str], None]
+) -> Plan:
+    """Read the cluster and return the plan; nothing is changed."""
+    cluster = session.cluster
+    wanted, hosts = target.choose(cluster, options)
+    away = masters.connect(session)
+    if wanted.on_masters and wanted.installs_balancers:
+        wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in without(hosts, away))})
+    earlier, change = unfinished.continued(cluster, wanted)
+    if change.old == change.new:
+        _must_keep_balancers(cluster, change)
+    update = {"away": away, "runtime_restarts": tuple(cluster.hosts()) if allow_runtime_restart else ()}
+    plan = _plan(session, change.model_copy(update=update), hosts, progress, first=not earlier)
+    return plan.model_copy(update={"resumes": earlier})
+
+
+def replan(session: Session, intended: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Return the plan for the rest of the ``intended`` move."""
+    change, away = change_in(intended), masters.connect(session)
+    _, change = unfinished.continued(session.cluster, change)
+    if (present := session.cluster.settings.api_endpoint) not in {change.old, change.new}:
+        raise InputError(f"that run began at {change.old}, and api_endpoint is {present} now", hint="scaler runs list")
+    return _plan(session, change.model_copy(update={"away": away}), intended.hosts, progress)
+
+
+def _must_keep_balancers(cluster: Cluster, change: EndpointChange) -> None:
+    if change.is_vip != bool(cluster.settings.vip):
+        raise InputError(f"{change.name} is in use as api_endpoint", hint="name a free address with --vip")
+    if set(change.balancers) != {host.name for host in cluster.loadbalancers}:
+        raise InputError(
+            f"{change.new} is the endpoint already, with other load balancers",
+            hint="change them with add-loadbalancer and remove-loadbalancer; "
+            f"to move hosts that were off: scaler set-endpoint --address {change.new}",
+        )
+
+
+def _plan(
+    session: Session,
+    change: EndpointChange,
+    new_hosts: Sequence[Host],
+    progress: Callable[[str], None],
+    *,
+    first: bool = False,
+) -> Plan:
+    cluster = session.cluster
+    serving = without(cluster.masters, change.away)
+    progress("reading the certificates of " + host_list(master.name for master in serving))
+    lacking = masters.without_name(session, serving, change)
+    nodes = [*cluster.working(), *serving]
+    progress("reading the kubeconfigs of " + host_list(host.name for host in nodes))
+    results = on_each(nodes, partial(facts.inspect, session.ssh))
+    read = {name: each for name, each in results.items() if not isinstance(each, ScalerError)}
+    interrupted = [name for name, each in read.items() if each.unfinished]
+    change = _with_hosts(cluster, change, nodes, results)
+    if first and any(each.uses(change.new) for each in read.values()):
+        change = change.model_copy(update={"confirmed": True})
+    objects, workloads, warnings = find_objects(session.kube, cluster, change)
+    files = changed_files(cluster, change, new_hosts)
+    change = change.model_copy(update={"objects": objects, "workloads": workloads, "local_files": files})
+    after = change.applied_to(cluster, new_hosts)
+    balancers = after.loadbalancers if change.installs_balancers else ()
+    new_backends = _missing_backends(session, change)
+    changed = {*lacking, *change.restarts, *interrupted, *new_backends}
+    if changed or objects or workloads or files or change.old != change.new or not first:
+        # The masters are in each run of a move, and so link the runs for a rollback.
+        changed |= {master.name for master in serving}
+    hosts = {host.name: host for host in (*(each for each in nodes if each.name in changed), *balancers)}
+    plan = set_endpoint.plan(
+        cluster,
+        list(hosts.values()),
+        change,
+        without_name=[master.name for master in serving if master.name in {*lacking, *interrupted}],
+        balancers=[host.name for host in balancers],
+        new_backends=new_backends,
+        warnings=(*_warnings(cluster, change, lacking), *warnings),
+    )
+    return with_checks(session, after, plan, progress=progress) if balancers else session.with_balancers(plan)
+
+
+def _with_hosts(
+    cluster: Cluster,
+    change: EndpointChange,
+    nodes: Sequence[Host],
+    results: Mapping[str, facts.HostKubeconfigs | ScalerError],
+) -> EndpointChange:
+    """Return ``change`` with the files and restarts of ``nodes``; raises GuardError if their pods could stop."""
+    away, files, restarts, runtimes = dict(change.away), {}, {}, {}
+    for host in nodes:
+        if isinstance(found := results[host.name], ScalerError):
+            away[host.name] = found.with_hint.removeprefix(f"{host.name}: ")
+            continue
+        if (edits := found.edits(cluster, host, change)) or found.pending:
+            services = {*found.pending, *(name for each in edits for name in each.restarts)} & found.services.keys()
+            files[host.name] = tuple(sorted({each.path for each in edits}))
+            restarts[host.name] = tuple(sorted(services))
+            if units := sorted({unit for name in services for unit in found.services[name].runtimes}):
+                runtimes[host.name] = f"{host.name}: systemd restarts {', '.join(units)} too, which can stop all pods"
+    if refused := [(name, why) for name, why in runtimes.items() if name not in change.runtime_restarts]:
+        raise GuardError(
+            by_host(refused),
+            hint="nothing was changed; change the runtime's dependency to Wants=, or add --allow-runtime-restart",
+        )
+    update = {"away": away, "kubeconfigs": files, "restarts": restarts, "runtime_restarts": tuple(runtimes)}
+    return change.model_copy(update=update)
+
+
+def _missing_backends(session: Session, change: EndpointChange) -> list[str]:
+    """Return the masters that were left out of the load balancers, once all masters serve again."""
+    cluster = session.cluster
+    if change.old != change.new or not change.balancers or any(each.name in change.away for each in cluster.masters):
+        return []
+    found = read_backends(session.context_for_planning(set_endpoint.CHANGE), change.away).values()
+    return [m.name for m in cluster.masters if any(m.address not in {b.address for b in each} for each in found)]
+
+
+def _warnings(cluster: Cluster, change: EndpointChange, lacking: Sequence[str]) -> Iterator[str]:
+    yield from (f"{name} is left out: {why}" for name, why in change.away.items())
+    yield from (f"{name}: its container runtime restarts, which can stop all pods" for name in change.runtime_restarts)
+    if lacking and not (cluster.masters[1:] and (cluster.loadbalancers or cluster.settings.balancer_on_each_node)):
+        yield (
+            f"if the API server of {' or '.join(lacking)} does not reload its certificate, scaler restarts it; "
+            "the API does not answer there during the restart"
+        )
+    if change.former_balancers:
+        yield f"the load balancer on {', '.join(change.former_balancers)} keeps running, but gets no new backends"
+    if change.old == change.new or change.installs_balancers:
+        return
+    for master in cluster.masters:
+        if master.name in change.away:
+            yield f"keep {master.name} out of {change.new} until a second run has added that name to its certificate"

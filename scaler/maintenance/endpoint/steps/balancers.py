@@ -1,0 +1,39 @@
+"""Set up the load balancers of the new endpoint."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.maintenance.endpoint.steps.edits import change_in, is_final
+from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
+from scaler.steps.base import FixedDescription, without
+from scaler.steps.load_balancers.install import install_balancers, undo_install
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+
+class SetUpBalancers(FixedDescription):
+    """Ensure that the load balancers of the new endpoint serve all masters that answer."""
+
+    title = "Set up the load balancers"
+    commits = ""
+    description = ("Configure and start the load balancer, and Keepalived for a VIP; wait until its backends are up.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Install the load balancers."""
+        change = change_in(context.plan)
+        install_balancers(context, change.applied_to(context.cluster, hosts), without(context.masters, change.away))
+        return {}
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Restore the host's previous state, once no client uses the new endpoint."""
+        if not is_final(context):
+            move_all_back(context)
+            undo_install(context, change_in(context.plan).applied_to(context.cluster, context.plan.hosts), host)
+
+
+SET_UP_BALANCERS = SetUpBalancers()

@@ -1,0 +1,107 @@
+"""Add the name of the new endpoint to the serving certificates of the API servers."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways.clock import wait_while
+from scaler.host.change.renewal import format_like
+from scaler.maintenance.certs.steps import files
+from scaler.maintenance.certs.steps.services import APISERVER, restart_service
+from scaler.maintenance.endpoint.facts import TextEdit
+from scaler.maintenance.endpoint.steps import edits
+from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
+from scaler.pki import bundles, names
+from scaler.steps.base import FixedDescription
+from scaler.steps.control_plane.api_servers import must_be_ready
+from scaler.steps.load_balancers.backends import enable_if_ready, out_of_service
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from cryptography import x509
+
+    from scaler.facts.certificates import HostCertificates
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+
+# An API server notices a new file at once; before Kubernetes 1.22, within a minute.
+RELOAD_SECONDS = 75.0
+
+
+def served_certificate(found: HostCertificates) -> x509.Certificate | None:
+    """Return the certificate that the host's API server presents; None if it presents none from a file."""
+    served = (each for each in found.certificates if (each.entry.source, each.entry.kind) == ("served", "leaf"))
+    return next((each.parsed for each in served if APISERVER in each.entry.used_by), None)
+
+
+def has_name(certificate: x509.Certificate | None, name: str) -> bool:
+    """Return whether ``certificate`` is valid for the host name or address ``name``."""
+    return certificate is not None and not names.missing(bundles.as_pem(certificate), [name])
+
+
+class AddName(FixedDescription):
+    """Ensure that the master's API server presents a certificate with the name of the new endpoint."""
+
+    title = "Add the name to the API server's certificate"
+    commits = ""
+    description = (
+        "Sign the certificate again with the new name; its key, its end and its other names stay.",
+        "Wait until the API server has reloaded it; otherwise restart the API server, out of the load balancers.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Replace the certificate, and wait until it is served."""
+        name = edits.change_in(context.plan).name
+        for host in hosts:
+            edits.apply(context, host, _edits(context, files.read(context, host), name))
+            _load(context, host)
+            if not has_name(served_certificate(files.read(context, host)), name):
+                raise StepError(
+                    f"{host.name}: its API server presents no certificate for {name}",
+                    hint=f"scaler certs list {host.name}",
+                )
+        return {}
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Restore the previous certificate, once no client needs the new name."""
+        if not edits.is_final(context):
+            move_all_back(context)
+            edits.revert(context, host, "certificate")
+            _load(context, host)
+
+
+def _edits(context: StepContext, found: HostCertificates, name: str) -> list[TextEdit]:
+    old = served_certificate(found)
+    if old is None or has_name(old, name):
+        return []
+    new = bundles.as_pem(files.signer_of(context).add_name(old, name)).decode()
+    return [
+        TextEdit(kind="certificate", path=path, old=block, new=format_like(block, new))
+        for path, file in found.files.items()
+        for block in file.certificates
+        if APISERVER in file.used_by and bundles.certificates(block) == [old]
+    ]
+
+
+def _load(context: StepContext, host: Host) -> None:
+    """Ensure that the API server presents the certificate in its file."""
+
+    def is_stale() -> bool:
+        entries = (each.entry for each in files.read(context, host).certificates)
+        return any(each.source == "served" and APISERVER in each.stale for each in entries)
+
+    if wait_while(context.clock, is_stale, timeout=RELOAD_SECONDS, every=1.0):
+        context.note({"intent": "restart", "host": host.name})
+        away = edits.change_in(context.plan).away
+        with out_of_service(context, host, [master for master in context.masters if master.name in away]):
+            restart_service(context, host, APISERVER, files.read(context, host).services[APISERVER])
+            must_be_ready(context, host)
+    elif any(fact.get("host") == host.name for fact in context.earlier_facts):
+        # An earlier run may have left the master disabled.
+        enable_if_ready(context, ())
+
+
+ADD_NAME = AddName()

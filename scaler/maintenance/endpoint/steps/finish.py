@@ -1,0 +1,73 @@
+"""Delete the records of the move, and report the hosts and clients that do not use the new endpoint."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.drivers import lb
+from scaler.errors import ScalerError
+from scaler.facts import api_clients
+from scaler.gateways.ssh import on_each
+from scaler.host.read.api_clients import source_address
+from scaler.maintenance.certs.steps.renew import on_reachable
+from scaler.maintenance.endpoint.steps import edits
+from scaler.model.state import NO_CLUSTER
+from scaler.plan.departure import Departure, group_hosts
+from scaler.steps.base import FixedDescription, NoUndo, without
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.steps.base import Failures, StepContext
+
+
+class FinishMove(FixedDescription, NoUndo):
+    """Ensure that no host keeps a record of the move, and that the operator knows what is left."""
+
+    title = "List what is left"
+    description = (
+        "Delete the records that were kept for a rollback.",
+        "Name the hosts that were not moved, and the clients that are connected to a master directly.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Report, and delete the records."""
+        change, reached = edits.change_in(context.plan), without(hosts, context.later)
+        for name in change.away:
+            context.postpone(name, f"it was left out; as soon as it runs: {change.command}")
+        for name in change.former_balancers:
+            context.postpone(name, f"once no client uses its load balancer: scaler remove-loadbalancer {name}")
+        for master in without(context.masters, change.balancers) if change.on_masters else ():
+            context.postpone(master.name, f"to let it hold the VIP: scaler add-loadbalancer {master.name}")
+        if change.old != change.new:
+            context.postpone(
+                "kubeconfigs", f"those of people and pipelines still name {change.old}: write {change.new}"
+            )
+        # scaler still uses the old endpoint. Behind NAT or a jump host, its connections are known only by being short.
+        first = _direct_clients(context, change)
+        if lines := group_hosts(first and first & _direct_clients(context, change)):
+            context.postpone("clients", "\n  ".join([f"connected to a master directly; use {change.new}:", *lines]))
+        return on_reachable(context, reached, partial(edits.delete_record, context), change.command)
+
+
+def _direct_clients(context: StepContext, change: EndpointChange) -> set[tuple[str, str]]:
+    cluster, port = context.cluster, context.cluster.settings.api_server_port
+    masters = [master for master in without(context.masters, change.away) if change.name not in master.aliases]
+    balancers = [each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)]
+    search = Departure(cluster, tuple(masters), {}, {}, {change.name}, {*balancers, *change.former_balancers})
+
+    def read(hosts: Sequence[Host]) -> None:
+        results = on_each(hosts, lambda host: api_clients.inspect(context.ssh, host, search.addresses, port))
+        search.reports |= {name: each for name, each in results.items() if not isinstance(each, ScalerError)}
+
+    read(masters)
+    connected = search.connected() - {*search.reports, *change.away}
+    read([host for name, host in cluster.hosts().items() if name in connected])
+    this_machine = set(map(source_address, search.addresses))
+    return {(host, client) for host, client in search.clients(NO_CLUSTER) if host not in this_machine}
+
+
+FINISH_MOVE = FinishMove()

@@ -1,0 +1,128 @@
+"""Write the new endpoint into the worker model, scaler's kubeconfig and the inventory, in this order."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from scaler.drivers import installer
+from scaler.errors import InputError
+from scaler.gateways import inventory
+from scaler.gateways.inventory import variable_edits
+from scaler.gateways.kube import endpoint
+from scaler.gateways.local import text
+from scaler.install.reference.endpoint import with_server
+from scaler.maintenance.endpoint.steps.edits import change_in
+from scaler.maintenance.endpoint.steps.references import former_servers, mentions
+from scaler.model.endpoints import split_host_port
+from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.cluster.inventory import move_hosts
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from pathlib import Path
+
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.steps.base import Failures, StepContext
+
+
+def changed_files(cluster: Cluster, change: EndpointChange, new_hosts: Sequence[Host]) -> tuple[str, ...]:
+    """Return the files that the step will change; raises InputError if it could not."""
+    for host in (*cluster.masters, *cluster.standby) if change.old != change.new else ():
+        _must_keep_issuer(host)
+    for host in change.applied_to(cluster, new_hosts).loadbalancers if change.installs_balancers else ():
+        _must_listen(host, str(cluster.variables_of(host).get("lb_bind", "")), change)
+    return tuple(dict.fromkeys(map(os.path.abspath, _edit(cluster, change, new_hosts, write=False)[1])))
+
+
+def _must_keep_issuer(host: Host) -> None:
+    """Refuse flags that follow the endpoint: scaler evaluates no Jinja, but a playbook that is run alone does."""
+    for name, value in host.variables.items():
+        if name.startswith("kube_apiserver") and re.search(r"\{\{[^}]*\b(api_endpoint|vip)\b", str(value)):
+            raise InputError(
+                f"{host.name}: {name} depends on the endpoint, so later masters could reject the present tokens",
+                hint="replace its Jinja expression by the value that the API servers run with; nothing was changed",
+            )
+
+
+def _must_listen(host: Host, bind: str, change: EndpointChange) -> None:
+    """Refuse an ``lb_bind`` with which the load balancer on ``host`` would not answer at the new endpoint."""
+    port = split_host_port(change.new)[1]
+    wildcards = {f"{address}:{port}" for address in ("*", "", "0.0.0.0", "::", "[::]")}  # noqa: S104 - only compared
+    # A load balancer cannot bind a VIP that another host holds.
+    usable = {*wildcards, str(port), *(() if change.is_vip else [change.new])}
+    if bind and usable.isdisjoint(bind.replace(",", " ").split()):
+        raise InputError(
+            f"{host.name}: with lb_bind {bind}, its load balancer would not serve {change.new}",
+            hint=f"delete lb_bind from the inventory, or set it to '*:{port}' for {host.name}; nothing was changed",
+        )
+
+
+def _edit(
+    cluster: Cluster, change: EndpointChange, new_hosts: Sequence[Host], *, write: bool
+) -> tuple[Cluster, list[Path]]:
+    """Return the cluster after the change, and the files that change. Without ``write``, only check the change."""
+    target, former = change.applied_to(cluster, new_hosts), former_servers(cluster, change)
+    with endpoint.reporting_file_errors():
+        model = with_server(cluster.settings, former, change.new)
+        endpoint.write_files(model, write=write)
+        files = list(model)
+        server = endpoint.server_of(cluster.settings.admin_kubeconfig)
+        if former & {server.lower(), f"{server.lower()}:443"}:
+            endpoint.change(cluster, "admin_kubeconfig", server, change.new, write=write)
+            files.append(cluster.settings.admin_kubeconfig)
+        unedited = inventory.digest(cluster.hosts_file) == cluster.hosts_digest
+        variables = variable_edits.with_endpoint(cluster, target.settings)
+        endpoint.write_files(variables, write=write)
+        # The variables can be in the file with the hosts, whose groups are written only if nobody else has edited it.
+        digest = inventory.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
+        if joining := without(target.loadbalancers, {host.name for host in cluster.loadbalancers}):
+            moved = move_hosts(
+                cluster.model_copy(update={"hosts_digest": digest}), joining, "loadbalancers", write=write
+            )
+            digest = moved if write else digest
+        if leaving := without(cluster.loadbalancers, change.balancers):
+            present = cluster.model_copy(update={"hosts_digest": digest})
+            digest = inventory.leave(present, leaving, (), ["loadbalancers"], write=write)
+    standby = (*without(cluster.standby, {host.name for host in joining}), *without(leaving, target.hosts()))
+    files += [*variables, *([cluster.hosts_file] if joining or leaving else [])]
+    return target.model_copy(update={"hosts_digest": digest, "standby": standby}), files
+
+
+class WriteEndpoint(FixedDescription, NoUndo):
+    """Ensure that scaler, and each host that it adds later, uses the new endpoint."""
+
+    title = "Write this machine's files"
+    description = (
+        "Write the new endpoint into the worker model, if there is one, and into scaler's kubeconfig.",
+        "Write the inventory: first its variables, then the group 'loadbalancers'.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Write the files, and name the files that the operator has to edit."""
+        del hosts
+        change = change_in(context.plan)
+        context.fence()
+        context.cluster, _ = _edit(context.cluster, change, context.plan.hosts, write=True)
+        for name, advice in _manual_edits(context.cluster, change) if change.old != change.new else ():
+            context.postpone(name, advice)
+        return {}
+
+
+def _manual_edits(cluster: Cluster, change: EndpointChange) -> Iterator[tuple[str, str]]:
+    settings = cluster.settings
+    server = endpoint.server_of(settings.admin_kubeconfig)
+    if change.new not in {server, f"{server}:443"}:
+        yield settings.admin_kubeconfig.name, f"its server {server} stays; let that tunnel or name lead to {change.new}"
+    if tool := installer.tool_of(cluster):
+        yield tool.name, tool.endpoint_advice.format(host=settings.api_host, port=settings.api_port)
+    for path in settings.network_manifests:
+        with suppress(OSError, InputError):
+            if mentions(text.read(path), change.old):
+                yield "network_manifests", f"before you apply {path} again, replace {change.old} there by {change.new}"
+
+
+WRITE_ENDPOINT = WriteEndpoint()

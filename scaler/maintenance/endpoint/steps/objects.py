@@ -1,0 +1,265 @@
+"""Move the system's ConfigMaps and workloads to the new endpoint, and restart their pods.
+
+A workload has RESTART_ANNOTATION from before the first change until its last pod has restarted.
+"""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import StepError, UnreachableError
+from scaler.gateways.clock import retry, wait_while
+from scaler.gateways.kube import ObjectChangedError, resources
+from scaler.gateways.timeouts import limit_text
+from scaler.maintenance.endpoint.steps import references
+from scaler.maintenance.endpoint.steps.edits import change_in
+from scaler.model.etcd_list import ALL_PODS, RESTART_ANNOTATION
+from scaler.model.network import network_driver
+from scaler.steps.base import FixedDescription, NoUndo
+from scaler.steps.etcd.client_pods import OTHERS_SECONDS, READY_SECONDS, ClientPods, PodRestart
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator, Sequence
+
+    from scaler.gateways.kube import JsonObject, Kube
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.endpoint_change import EndpointChange
+    from scaler.steps.base import Failures, StepContext
+
+STRATEGY_ANNOTATION = "scaler.dev/update-strategy"
+"""On a workload whose template has changed, until its pods have restarted: its own updateStrategy, as JSON."""
+_NAMESPACES = ("kube-system", "kube-public", "tigera-operator")
+_KINDS = {each.kind: each for each in (resources.CONFIG_MAPS, resources.DAEMON_SETS, resources.DEPLOYMENTS)}
+
+
+class _Object(NamedTuple):
+    kind: str
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.namespace}/{self.name}"
+
+    def command(self, verb: str) -> str:
+        return f"scaler kubectl -- -n {self.namespace} {verb} {self.kind.lower()} {self.name}"
+
+    def owns(self, pod: JsonObject) -> bool:
+        owners = pod["metadata"]["ownerReferences"]
+        return bool(pod["spec"].get("nodeName")) and (self.kind, self.name) in {
+            ("Deployment", o["name"].rpartition("-")[0]) if o["kind"] == "ReplicaSet" else (o["kind"], o["name"])
+            for o in owners
+        }
+
+
+class _Search:
+    """The ``objects`` to change, and the ``workloads`` to restart; all pods of the ``outdated`` ones must restart."""
+
+    def __init__(self, kube: Kube, former: Collection[str], change: EndpointChange) -> None:
+        self.move = partial(references.with_endpoint, former=former, new=change.new)
+        self.objects, self.workloads, self.outdated = list[_Object](), list[_Object](), set[_Object]()
+        self.warnings = dict[_Object, str]()
+        changed_keys = set[tuple[str, str, str | None]]()
+        for each, manifest in _system_objects(kube):
+            moved = self.move(manifest)
+            if moved != manifest and (obstacle := _obstacle(manifest)):
+                self.warnings[each] = f"it is not changed, since {obstacle}; check whether it needs {change.new}"
+            elif moved != manifest:
+                self.objects.append(each)
+                keys = [key for key, value in moved.get("data", {}).items() if value != manifest["data"][key]]
+                changed_keys |= {(each.namespace, each.name, key) for key in (*keys, None) if keys}
+                if manager := _manager(manifest):
+                    self.warnings[each] = f"{manager} would revert the change: set {change.new} there too"
+            elif change.old != change.new and _mentions(manifest, change.old):
+                self.warnings[each] = f"it names {change.old} in a setting that scaler leaves: {each.command('edit')}"
+            if each.kind != "ConfigMap":
+                if each in self.objects or any((each.namespace, *key) in changed_keys for key in _read_keys(manifest)):
+                    self.outdated.add(each)
+                if each in self.outdated or RESTART_ANNOTATION in _annotations(manifest):
+                    self.workloads.append(each)
+
+
+def find_objects(
+    kube: Kube, cluster: Cluster, change: EndpointChange
+) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
+    """Return the objects that change, the workloads whose pods restart, and warnings."""
+    found = _Search(kube, references.former_servers(cluster, change), change)
+    warnings = tuple(f"{each}: {warning}" for each, warning in found.warnings.items())
+    return tuple(map(str, found.objects)), tuple(map(str, found.workloads)), warnings
+
+
+def _system_objects(kube: Kube) -> Iterator[tuple[_Object, JsonObject]]:
+    """Yield the objects in the namespaces of the system and of the CNI, ConfigMaps first."""
+    daemonsets = ((each["metadata"], references.pod_spec(each)) for each in kube.get(resources.DAEMON_SETS))
+    of_network = {meta["namespace"] for meta, spec in daemonsets if network_driver(meta["name"], spec)} - {"default"}
+    for kind, resource in _KINDS.items():
+        for namespace in sorted({*_NAMESPACES, *of_network}):
+            for manifest in kube.get(resource, namespace=namespace):
+                yield _Object(kind, namespace, manifest["metadata"]["name"]), manifest
+
+
+def _annotations(manifest: JsonObject) -> dict[str, str]:
+    return dict(manifest["metadata"].get("annotations") or {})
+
+
+def _obstacle(manifest: JsonObject) -> str:
+    """Return why scaler must not change the object; empty if it may."""
+    for owner in manifest["metadata"].get("ownerReferences") or ():
+        return f"the operator of {owner['kind']} {owner['name']} would revert that"
+    if "kube-vip" in manifest["metadata"]["name"]:
+        return "it may serve the endpoint itself"
+    if manifest.get("spec", {}).get("paused"):
+        return "its rollout is paused"
+    return "it is immutable" if manifest.get("immutable") else ""
+
+
+def _manager(manifest: JsonObject) -> str:
+    """Return the tool that applies the object again; empty if none is known."""
+    marks = {**(manifest["metadata"].get("labels") or {}), **_annotations(manifest)}
+    tools = {
+        "meta.helm.sh/release-name": "the Helm release {}",
+        "argocd.argoproj.io/tracking-id": "Argo CD",
+        "kustomize.toolkit.fluxcd.io/name": "the Flux Kustomization {}",
+        "app.kubernetes.io/managed-by": "{}",
+    }
+    addon = "the addon manager" * (marks.get("addonmanager.kubernetes.io/mode") == "Reconcile")
+    return next((tool.format(marks[key]) for key, tool in tools.items() if key in marks), addon)
+
+
+def _mentions(manifest: JsonObject, endpoint: str) -> bool:
+    texts = [*(manifest.get("data") or {}).values(), json.dumps(references.containers(manifest))]
+    # A master's address alone also appears in lists of hosts and of names for certificates.
+    return any(references.mentions(each, endpoint) for each in texts if endpoint in each or "\n" not in each)
+
+
+def _read_keys(workload: JsonObject) -> list[tuple[str, str | None]]:
+    """Return each ConfigMap that the pods read, with the key; None stands for all keys."""
+    volumes, containers = references.pod_spec(workload).get("volumes") or (), references.containers(workload)
+    sources = [
+        *(
+            each.get("configMap")
+            for volume in volumes
+            for each in volume.get("projected", {}).get("sources") or [volume]
+        ),
+        *(each.get("configMapRef") for c in containers for each in c.get("envFrom") or ()),
+        *(each.get("valueFrom", {}).get("configMapKeyRef") for c in containers for each in c.get("env") or ()),
+    ]
+    return [(each["name"], item.get("key")) for each in sources if each for item in each.get("items") or [each]]
+
+
+class MoveObjects(FixedDescription, NoUndo):
+    """Ensure that the objects of the plan name the new endpoint, and that their pods have started with it."""
+
+    title = "Update objects in the cluster"
+    description = (
+        "Write the new endpoint into the ConfigMaps and workloads that the plan names.",
+        "Restart their pods one at a time, and stop at the first that is not Ready, except on nodes that are down.",
+        "A Deployment whose template changes is rolled out by its own strategy.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Mark the workloads, change the ConfigMaps, then change and restart one workload after the other."""
+        del hosts
+        change = change_in(context.plan)
+        found = _Search(context.kube, references.former_servers(context.cluster, change), change)
+        objects = [each for each in found.objects if str(each) in change.objects]
+        workloads = [each for each in found.workloads if str(each) in change.workloads]
+        _move(context, found, objects, workloads)
+        for each in sorted({*found.objects} - {*objects} | {*found.workloads} - {*workloads}):
+            command = each.command("edit" if each in found.objects else "rollout restart")
+            context.postpone(str(each), f"it needs {change.new}, but was not in the plan: {command}")
+        for each, warning in found.warnings.items():
+            context.postpone(str(each), warning)
+        return {}
+
+
+def move_from(context: StepContext, former: Collection[str], change: EndpointChange) -> None:
+    """Move all objects that name one of the ``former`` endpoints, for a plan that could not read them."""
+    found = _Search(context.kube, former, change)
+    for target, warning in found.warnings.items():
+        context.postpone(str(target), warning)
+    for target in found.objects:
+        context.say(f"{target}: setting the endpoint {change.new}")
+    _move(context, found, found.objects, found.workloads)
+
+
+def _move(context: StepContext, found: _Search, objects: Sequence[_Object], workloads: Sequence[_Object]) -> None:
+    for workload in found.outdated.intersection(workloads):
+        _mark(context, workload, ALL_PODS)
+    for target in objects:
+        if target not in workloads:
+            _update(context, target, found.move)
+    for workload in workloads:
+        if workload in objects:
+            _update(context, workload, lambda manifest: _hold_rollout(found.move(manifest)))
+        _restart(context, workload)
+
+
+def _update(context: StepContext, target: _Object, edit: Callable[[JsonObject], JsonObject] = dict) -> JsonObject:
+    """Apply ``edit`` to the present version of the object, and return the result; empty if the object was deleted."""
+
+    def attempt() -> JsonObject:
+        context.fence()
+        present = context.kube.find(_KINDS[target.kind], target.name, namespace=target.namespace) or {}
+        return context.kube.replace(wanted) if present and (wanted := edit(present)) != present else present
+
+    passing = (ObjectChangedError, UnreachableError)
+    return retry(context.clock, attempt, when=lambda e: isinstance(e, passing), seconds=OTHERS_SECONDS)
+
+
+def _hold_rollout(workload: JsonObject) -> JsonObject:
+    """Keep a DaemonSet from its own rollout, which may restart many pods at once, and stalls at a node that is down."""
+    spec = workload["spec"]
+    # The rollout of a Deployment that was unavailable before is not awaited.
+    if workload["kind"] == "DaemonSet" or workload.get("status", {}).get("availableReplicas"):
+        strategy = {STRATEGY_ANNOTATION: json.dumps(spec.get("updateStrategy"))}
+        workload["metadata"]["annotations"] = strategy | _annotations(workload)
+    if workload["kind"] == "DaemonSet":
+        spec["updateStrategy"] = {"type": "OnDelete"}
+    return workload
+
+
+def _mark(context: StepContext, target: _Object, until: str | None) -> None:
+    """Record which pods must restart; None ends the restart, and restores the workload's update strategy."""
+
+    def edit(workload: JsonObject) -> JsonObject:
+        annotations, spec = _annotations(workload) | {RESTART_ANNOTATION: until or ""}, dict(workload["spec"])
+        if until is None:
+            del annotations[RESTART_ANNOTATION]
+            if strategy := json.loads(annotations.pop(STRATEGY_ANNOTATION, "null")):
+                spec["updateStrategy"] = strategy
+        return {**workload, "metadata": {**workload["metadata"], "annotations": annotations}, "spec": spec}
+
+    _update(context, target, edit)
+
+
+def _restart(context: StepContext, target: _Object) -> None:
+    annotations = _annotations(_update(context, target) or {"metadata": {}})
+    has_new_template = STRATEGY_ANNOTATION in annotations
+    if has_new_template and wait_while(
+        context.clock, lambda: _is_rolling(_update(context, target)), timeout=READY_SECONDS, every=1.0
+    ):
+        raise StepError(
+            f"{target} is not rolled out {limit_text(READY_SECONDS)} after its change",
+            hint=f"see why: {target.command('describe')}",
+        )
+    mark = partial(_mark, context, target)
+    if has_new_template and target.kind == "Deployment":
+        mark(None)
+    elif until := annotations.get(RESTART_ANNOTATION):
+        restart = PodRestart("the new endpoint", target.namespace, target.owns, mark, until, all_required=True)
+        ClientPods(context, restart).restart(everywhere=False)
+
+
+def _is_rolling(workload: JsonObject) -> bool:
+    """Return whether the controller has not seen the new template, or a Deployment has no available pod with it."""
+    status = workload.get("status", {})
+    if status.get("observedGeneration", 0) < workload.get("metadata", {}).get("generation", 0):
+        return True
+    # Further replicas may find no node while one is down.
+    old = status.get("replicas", 0) - status.get("updatedReplicas", 0)
+    return bool(workload.get("spec", {}).get("replicas") and status.get("availableReplicas", 0) <= old)
+
+
+MOVE_OBJECTS = MoveObjects()

@@ -1,0 +1,57 @@
+"""Verify that this machine reaches the same cluster at the new endpoint."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import resources
+from scaler.gateways.timeouts import limit_text
+from scaler.maintenance.endpoint.steps.edits import change_in
+from scaler.steps.base import FixedDescription, NoUndo
+from scaler.steps.control_plane.move_endpoint import failure_at
+from scaler.steps.load_balancers.backends import UP_SECONDS
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.kube import Kube
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+
+class WaitForEndpoint(FixedDescription, NoUndo):
+    """Ensure that the API of this cluster accepts scaler's credentials at the new endpoint."""
+
+    title = "Test the new endpoint"
+    description = ("Wait until this machine reaches the API at the new endpoint, and finds the same cluster there.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Query the API at both endpoints."""
+        del hosts
+        new = change_in(context.plan).new
+        if why := wait_while(context.clock, lambda: failure_at(context.kube, new), timeout=UP_SECONDS, every=1.0):
+            raise StepError(
+                f"this machine cannot use the API at {new}: {why}; waited {limit_text(UP_SECONDS)}",
+                hint="check routes and firewalls; the networks of most clouds drop packets for a VIP",
+            )
+        if _cluster_uid(context.kube.at(new)) != _cluster_uid(context.kube):
+            raise StepError(f"another cluster answers at {new}", hint="check the backends of its load balancer")
+        return {}
+
+
+class ConfirmEndpoint(WaitForEndpoint):
+    """Ensure that the new endpoint still serves, now with the hosts as its clients."""
+
+    title = "Confirm the new endpoint"
+    commits = "pods and this machine may use the new endpoint already"
+    description = ("Test the new endpoint again, before pods and this machine depend on it.",)
+
+
+def _cluster_uid(kube: Kube) -> object:
+    return (kube.find(resources.NAMESPACES, "kube-system") or {}).get("metadata", {}).get("uid")
+
+
+WAIT_FOR_ENDPOINT = WaitForEndpoint()
+CONFIRM_ENDPOINT = ConfirmEndpoint()

@@ -1,0 +1,175 @@
+"""Decide which hosts can reboot now, and find out how far earlier runs came with each."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app.control_plane import balancer_checks
+from scaler.app.control_plane.endpoint import addresses_of
+from scaler.errors import GuardError, PreflightError, ScalerError
+from scaler.gateways.ssh import is_away, on_each
+from scaler.maintenance.reboot import facts as boot
+from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.reboot.steps.service import why_needed
+from scaler.model.summaries import by_host
+from scaler.plan import quorum
+from scaler.plan.endpoint import find_single_point
+from scaler.plan.plan import Plan
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps.load_balancers.vip import shares_vip
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.engine.history import Run
+    from scaler.maintenance.reboot.facts import CurrentBoot
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState, Node
+    from scaler.plan.plan import Drain, Reboots
+
+
+class RebootRequest(NamedTuple):
+    """The hosts to reboot, and how. Without ``names``, those whose reboot is always an outage are left out."""
+
+    names: tuple[str, ...]
+    pool: str | None
+    reboots: Reboots
+    drain: Drain
+    if_required: bool = False
+    skip_unhealthy: bool = False
+    # For a resume: the nodes that the confirmed plan drains.
+    were_ready: frozenset[str] = frozenset()
+
+
+class Rebootable(NamedTuple):
+    """The hosts to reboot; earlier runs have ``begun`` some, recorded their ``boot_ids``, or ``rebooted`` them."""
+
+    names: list[str]
+    begun: set[str]
+    boot_ids: dict[str, str]
+    rebooted: set[str]
+    warnings: list[str]
+
+
+def inspect(
+    session: Session,
+    state: ClusterState,
+    hosts: Sequence[Host],
+    chains: Mapping[str, Sequence[Run]],
+    how: RebootRequest,
+) -> Rebootable:
+    """Read ``hosts``; raises GuardError if the API or etcd needs one of them, PreflightError if one is unhealthy."""
+    boots = on_each(hosts, lambda host: boot.read(session.ssh, host, required=how.if_required))
+    earlier = {host.name: [run for run in chains.get(host.name, ()) if run.has_changed(host.name)] for host in hosts}
+    begun = {name for name, runs in earlier.items() if runs}
+    boot_ids = {name: boot_id for name in begun if (boot_id := _recorded_boot_id(name, earlier[name]))}
+    rebooted = {name for name, old in boot_ids.items() if _has_rebooted(boots[name], old)}
+    hosts = [host for host in hosts if host.name in begun or getattr(boots[host.name], "required", None) is not False]
+    never = dict(_never(session.cluster, hosts, boots))
+    if never and how.names:
+        raise GuardError(_lines(never), hint="to accept that, reboot it by hand; nothing was changed")
+    hosts = [host for host in hosts if host.name not in never]
+    unhealthy = {}
+    for name in (host.name for host in hosts):
+        own = how._replace(names=(name,), if_required=False, were_ready=frozenset()) if name in begun else how
+        why = "" if name in rebooted else _why_unhealthy(boots[name], state.node(name), own)
+        if why := _why_busy(earlier[name], how.reboots.command if name in boot_ids else None) or why:
+            unhealthy[name] = why
+    # While an earlier run's host is down, the others are checked only when it is their turn.
+    single = session.cluster.control_plane.keys()
+    serving = [host for host in hosts if host.name in single - unhealthy.keys()]
+    needed, warnings = {}, []
+    if serving:
+        # The load balancer of a host that is booting is not contacted now, and so is not left out of the run.
+        context = session.context_for_planning(reboot.CHANGE, dead=tuple(rebooted))
+        if any(host in (*session.cluster.masters, *session.cluster.loadbalancers) for host in serving):
+            warnings = balancer_checks.inspect(context)
+        if single.isdisjoint(rebooted):
+            needed = {host.name: why for host in serving if (why := why_needed(context, host))}
+    if (unhealthy or needed) and not how.skip_unhealthy:
+        hint = "repair that first, or add --skip-unhealthy to the reboot command; nothing was changed"
+        raise (PreflightError if unhealthy else GuardError)(_lines(unhealthy | needed), hint=hint)
+    skipped = never | unhealthy | needed
+    names = [host.name for host in hosts if host.name not in skipped]
+    warnings += [f"{name} is not rebooted: {why}" for name, why in skipped.items()]
+    warnings += [text for name in names if name not in begun for text in _warnings(name, boots[name], state.node(name))]
+    return Rebootable(names, begun - skipped.keys(), boot_ids, rebooted, warnings)
+
+
+def _lines(reasons: Mapping[str, str]) -> str:
+    return by_host((name, f"{name} cannot reboot: {why}") for name, why in reasons.items())
+
+
+def _recorded_boot_id(name: str, runs: Sequence[Run]) -> str:
+    """Return the boot ID with which one of ``runs`` requested the reboot of the host; empty if none did."""
+    facts = (fact for run in runs for fact in run.facts if fact.get("intent") == "reboot" and fact.get("host") == name)
+    return next((str(fact.get("boot_id", "")) for fact in facts), "")
+
+
+def _has_rebooted(found: CurrentBoot | ScalerError, old: str) -> bool:
+    """Return whether the host is in another boot than ``old``, or may be on its way there."""
+    return is_away(found) if isinstance(found, ScalerError) else found.stopping or found.boot_id != old
+
+
+def _never(
+    cluster: Cluster, hosts: Sequence[Host], boots: Mapping[str, CurrentBoot | ScalerError]
+) -> Iterator[tuple[str, str]]:
+    """Yield the hosts whose reboot is an outage however healthy the cluster is, or ends this process."""
+    settings, members = cluster.settings, len(cluster.etcd)
+    masters, etcd, balancers = ({h.name for h in g} for g in (cluster.masters, cluster.etcd, cluster.loadbalancers))
+    endpoint = set() if settings.balancer_on_each_node else {settings.api_host, *addresses_of(settings.api_host)}
+    single = find_single_point(cluster, endpoint - {settings.api_host})
+    for host in hosts:
+        advice = f" ({single.next})" if single and single.host == host.name else ""
+        if getattr(boots[host.name], "runs_scaler", False):
+            yield host.name, "this command runs on it; use another machine"
+        elif masters == {host.name}:
+            yield host.name, "it is the only master, so the API would be down"
+        elif host.name in etcd and not quorum.tolerance(members):
+            yield host.name, f"etcd has {members} members and needs {quorum.quorum(members)}, so quorum would be lost"
+        elif host.name in balancers and not (shares_vip(cluster, host) and len(balancers) > 1):
+            yield host.name, f"no other load balancer takes over its address, so its clients would lose the API{advice}"
+        elif endpoint & host.aliases:
+            yield host.name, f"api_endpoint {settings.api_endpoint} is on it, so the nodes would lose the API{advice}"
+
+
+def is_reboot_with(run: Run, command: str) -> bool:
+    """Return whether ``run`` reboots with ``command``; a copy from the shared journal shows only that it had one."""
+    how = run.plan.reboot if isinstance(run.plan, Plan) else None
+    return how is not None and (bool(how.command) == bool(command) if run.is_copy else how.command == command)
+
+
+def _why_busy(runs: Sequence[Run], command: str | None) -> str:
+    """Return the unfinished run of a host that a reboot cannot continue: another change, or with another command."""
+    for run in runs:
+        if run.change != reboot.CHANGE or (command is not None and not is_reboot_with(run, command)):
+            return f"run {run.name} ({run.change}) has not finished with it: scaler runs resume {run.name}"
+    return ""
+
+
+def _why_unhealthy(found: CurrentBoot | ScalerError, node: Node | None, how: RebootRequest) -> str:
+    if isinstance(found, ScalerError):
+        return found.with_hint
+    if how.if_required and found.required is None:
+        return "its system does not report whether it needs a reboot: install needs-restarting (yum-utils) there"
+    if node is None:
+        return ""
+    if node.status.info.machine_id not in {"", found.machine_id}:
+        return f"the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
+    if run := node.metadata.annotations.get(RUN_ANNOTATION):
+        return f"run {run} has not finished its join"
+    accepted = node.ready or (how.names and node.name not in how.were_ready)
+    return "" if accepted else f"it is not Ready ({node.why_not_ready}); name it to reboot it without a drain"
+
+
+def _warnings(name: str, found: CurrentBoot | ScalerError, node: Node | None) -> Iterator[str]:
+    if node and not node.ready:
+        yield f"{name} is not Ready, so it is rebooted without a drain: {node.why_not_ready}"
+    if node and node.spec.unschedulable:
+        yield f"{name} is cordoned, and stays cordoned"
+    if not isinstance(found, ScalerError):
+        for verb, units in (("enable", found.disabled), ("add-wants multi-user.target", found.static)):
+            yield from (f"{name}: {unit} runs, but may not start at boot: systemctl {verb} {unit}" for unit in units)
+        if node and found.swaps:
+            yield f"{name}: its kubelet may not start, since a boot switches swap on: {', '.join(found.swaps)}"

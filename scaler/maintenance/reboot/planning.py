@@ -1,0 +1,137 @@
+"""Plan the reboot of hosts, and what earlier runs have left of it."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from scaler.app import dns_spread
+from scaler.app.workers.scale import find_pool
+from scaler.engine import history
+from scaler.errors import InputError
+from scaler.gateways import kube
+from scaler.maintenance.reboot import checks, workloads
+from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.reboot.checks import RebootRequest
+from scaler.model.summaries import host_list
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.obstacles import Cause
+from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
+from scaler.plan.recipes.remove_node import pod_start_steps
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+
+# For this long, the same command continues a run that did not reboot all its hosts. Later, it reboots all again.
+CONTINUED_FOR = timedelta(days=1)
+
+
+def choose(cluster: Cluster, names: Sequence[str], pool: str | None) -> tuple[Host, ...]:
+    """Return the hosts called ``names``, or the workers of ``pool``, or else all hosts that are not on standby."""
+    find_pool(cluster, pool)
+    groups = (cluster.working(), cluster.loadbalancers, cluster.etcd, cluster.masters)
+    members = {host.name: host for group in groups for host in group}
+    chosen = {}
+    for name in names:
+        if (host := cluster.host_named(name)) is None or host.name not in members:
+            why = "is on standby" if host else f"is not in {cluster.hosts_file}"
+            raise InputError(f"{name} {why}", hint="hosts of the cluster: " + host_list(members))
+        chosen[host.name] = host
+    return tuple(chosen.values() if names else cluster.working(pool) if pool else members.values())
+
+
+def prepare(session: Session, request: RebootRequest, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the hosts and their pods, and return the plan; nothing is changed.
+
+    If the last reboot of these hosts did not finish, the plan continues it.
+    """
+    runs = session.all_runs()
+    names = {host.name for host in choose(session.cluster, request.names, request.pool)}
+    since = session.clock.now() - CONTINUED_FOR
+    unfinished = [run for name, run in _last_reboots(runs).items() if name in names and name not in run.finished]
+    abandoned = {run.abandons for run in runs}
+    last = max((run for run in unfinished if run.name not in abandoned), key=lambda run: run.order, default=None)
+    if not (last and last.plan and last.last and checks.is_reboot_with(last, request.reboots.command)):
+        return _plan(session, request, runs, set(), progress)
+    done = {*last.finished, *last.plan.present} if last.last.at > since and not request.if_required else set()
+    plan = _plan(session, request, runs, done, progress)
+    return plan.model_copy(update={"resumes": last.name if names >= set(last.hosts) else ""})
+
+
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    runs, how = session.all_runs(), plan.reboot or Reboots()
+    last, members = _last_reboots(runs), {host.name for host in choose(session.cluster, (), None)}
+    names = tuple(host.name for host in plan.hosts if host.name in members)
+    done = {name for name in names if name in last[name].finished}
+    if not names:
+        return plan.model_copy(update={"hosts": (), "steps": (), "warnings": ()})
+    if how.command and any(last[name].is_copy for name in names):
+        raise InputError(
+            "another machine began this reboot, and the shared journal does not have the command of its --run",
+            hint=f"continue with: scaler reboot {' '.join(n for n in names if n not in done)} --run COMMAND",
+        )
+    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(plan.hosts_of("drains")))
+    rest = _plan(session, request, runs, done, progress)
+    return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})
+
+
+def _last_reboots(runs: Sequence[history.Run]) -> dict[str, history.Run]:
+    return {name: run for run in runs if run.plan and run.change == reboot.CHANGE for name in run.hosts}
+
+
+def _plan(
+    session: Session,
+    request: RebootRequest,
+    runs: Sequence[history.Run],
+    done: Collection[str],
+    progress: Callable[[str], None],
+) -> Plan:
+    cluster, wanted = session.cluster, choose(session.cluster, request.names, request.pool)
+    progress(f"reading cluster {cluster.name}")
+    state = kube.inspect(session.kube)
+    hosts = [host for host in wanted if host.name not in done]
+    progress("reading " + host_list(host.name for host in hosts))
+    found = checks.inspect(session, state, hosts, history.chains(runs), request)
+    how = request.reboots.model_copy(update={"boot_ids": found.boot_ids})
+    nodes = {name: node for name in found.names if (node := state.node(name))}
+    ready = {name for name, node in nodes.items() if node.ready} - found.rebooted
+    drain = request.drain.model_copy(update={"nodes_return": True})
+    later = workloads.in_service(state, found.begun)
+    requested = reboot.batches(cluster, found.names, found.begun, how.max_unavailable)
+    predicted = [*workloads.forecasts(session, later, requested, ready, drain)]
+    batches, forecasts = [batch for batch, _ in predicted], [result for _, result in predicted]
+    pods = [pod for result in forecasts for pod in result.pods]
+    refused = [*workloads.still_down(session, later, nodes, pods), *(o for each in forecasts for o in each.obstacles)]
+    lasting = [each for each in refused if each.cause in {Cause.no_return, Cause.still_down}]
+    if lasting and request.skip_unhealthy:
+        rest = _plan(session, request, runs, {*done, *(each.node for each in lasting)}, progress)
+        skipped = (f"{each.node} is not rebooted: {each.display_name}; {each.remedy}" for each in lasting)
+        present = tuple(name for name in rest.present if name in done)
+        return rest.model_copy(update={"present": present, "warnings": (*rest.warnings, *skipped)})
+    obstacles.refuse(refused)
+    states, by_name = reboot.RebootStates(nodes, ready, found.rebooted), {host.name: host for host in hosts}
+    plan = Plan(
+        change=reboot.CHANGE,
+        cluster=cluster.name,
+        hosts=tuple(by_name[name] for batch in batches for name in batch),
+        steps=(
+            *(pod_start_steps(batches[0], pods) if batches and not found.begun else ()),
+            *(spec for batch in batches for spec in reboot.steps(cluster, batch, states, how)),
+        ),
+        present=tuple(host.name for host in wanted if host.name in done),
+        warnings=tuple(dict.fromkeys((*found.warnings, *(text for result in forecasts for text in result.warnings)))),
+        on_failure="undo",
+        adds_to="",
+        drain=drain,
+        identities={
+            n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()
+        },
+        pods=tuple(pods),
+        reboot=how,
+        skipped=session.skipped_balancers,
+    )
+    return dns_spread.add_to_maintenance(session, state, plan)

@@ -1,0 +1,236 @@
+"""Run the operator's command on hosts, reboot them, and wait until they have another boot ID.
+
+Each script gets the boot ID that it is meant for, so a repetition after a lost connection never acts on the next boot.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.drivers import power
+from scaler.errors import StepError, UnreachableError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import nodes
+from scaler.gateways.local.process import last_words
+from scaler.gateways.ssh import is_away
+from scaler.gateways.timeouts import Exact, limit_text, scaled
+from scaler.maintenance.reboot.recipe import REPAIR, REPAIRED_ANNOTATION
+from scaler.maintenance.reboot.steps.service import must_be_spared
+from scaler.model.run_state import RunState
+from scaler.plan.plan import Reboots
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.etcd.health import converge
+from scaler.steps.units import failing_units
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+LOG = "/var/log/scaler-reboot.log"
+READY_SECONDS = 300.0
+_TIMED_OUT = {124, 137}
+# Arguments: boot ID, run, seconds, command. The output goes to a file, so that a lost connection does not kill a
+# package manager. A repetition in the same run waits for the lock, and returns the first result.
+RUN = f"""
+[ "$(cat {BOOT_ID})" = "$1" ] || {{ echo "the host rebooted while it ran"; exit 1; }}
+exec 9> /run/scaler-reboot.lock && flock 9 || exit 1
+result=/run/scaler-reboot.$2
+if [ ! -s "$result" ]; then
+  (umask 077; : > {LOG})
+  timeout --kill-after=30 "$3" sh -c "$4" < /dev/null > {LOG} 2>&1 9>&-
+  echo $? > "$result"
+fi
+tail -c 1000 {LOG} | tail -n 5
+exit "$(cat "$result")"
+"""
+REBOOT = f"""
+[ "$(cat {BOOT_ID})" = "$1" ] || exit 0
+flock -n /run/scaler-reboot.lock true || {{ echo "the command of an earlier run is still running" >&2; exit 1; }}
+systemctl reboot || [ "$(systemctl is-system-running)" = stopping ]
+"""
+# The boot ID of each host before its reboot.
+_BOOT_IDS = RunState[dict[str, str]](lambda _: {})
+
+
+def _options(plan: Plan) -> Reboots:
+    return plan.reboot or Reboots()
+
+
+def _boot_id(context: StepContext, host: Host) -> str:
+    result = context.ssh.run(host, ["cat", BOOT_ID], timeout=15)
+    if result.status != 0:
+        raise UnreachableError(f"its boot ID cannot be read: {result.err.strip()}")
+    return result.out.strip()
+
+
+class RunCommand:
+    """Run the command of ``--run`` as root."""
+
+    title = "Run the command"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        return [f"Run it as root for at most {_options(plan).command_timeout} s; its output is written to {LOG}."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Run it on all hosts in parallel."""
+        how = _options(context.plan)
+
+        def run(host: Host) -> None:
+            words = [_boot_id(context, host), context.run, str(how.command_timeout), how.command]
+            # It may have to wait for that of a killed run first.
+            result = context.ssh.run(
+                host, ["sh", "-c", RUN, "run", *words], timeout=Exact(2 * how.command_timeout + scaled(90))
+            )
+            if result.status != 0:
+                late = f"did not end within {how.command_timeout} s" if result.status in _TIMED_OUT else ""
+                last = last_words(result.out + result.err)
+                why = f"the command {late or f'exited with {result.status}'}: {last or 'no output'}"
+                raise StepError(why, hint=f"see {LOG} on {host.name}")
+
+        return failures_on(hosts, run)
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Undo nothing; raises StepError if the node is not Ready any more, so that it stays cordoned."""
+        for node in nodes(context.kube, [host.name]):
+            if not node.ready:
+                raise StepError(f"it is not Ready after the command: {node.why_not_ready}")
+
+
+RUN_COMMAND = RunCommand()
+
+
+class RequestReboot(NoUndo):
+    """Ensure that each host reboots once; the journal has its old boot ID before that."""
+
+    title = "Reboot hosts"
+    commits = "it was rebooted; its node is uncordoned only after it has passed the smoke tests"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        return [f"Record the boot ID, then {'cycle its power' if _options(plan).by_power else 'run systemctl reboot'}."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Reboot all hosts in parallel."""
+        if context.plan.change == REPAIR:
+            if _options(context.plan).by_power:
+                _must_have_own_bmc(context, hosts)
+            _must_be_not_ready(context, hosts)
+            # First: also after a kill, a repair must not reboot the host again.
+            now = context.clock.now().isoformat(timespec="seconds")
+            context.kube.annotate([host.name for host in hosts], {REPAIRED_ANNOTATION: now})
+        return failures_on(hosts, partial(_reboot, context))
+
+
+def _must_have_own_bmc(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Refuse to cut the power by a BMC whose system UUID is not that of the host's Node."""
+    for node in nodes(context.kube, [host.name for host in hosts]):
+        power.must_be_same_machine(context.cluster, context.plan.host(node.name), node.status.info.system_uuid)
+
+
+def _must_be_not_ready(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Refuse to repair a node that has recovered since the plan: it has not been drained."""
+    if ready := [node.name for node in nodes(context.kube, [host.name for host in hosts]) if node.ready]:
+        raise StepError(f"{', '.join(ready)} is Ready again, and is left as it is")
+
+
+def _reboot(context: StepContext, host: Host) -> None:
+    how = _options(context.plan)
+    if how.by_power:
+        power.switch_off(context.cluster, host, context.clock)
+        power.switch_on(context.cluster, host, context.clock)
+        return
+    # Another member may have failed while the command ran.
+    must_be_spared(context, host)
+    old = context[_BOOT_IDS][host.name] = how.boot_ids.get(host.name) or _boot_id(context, host)
+    context.note({"intent": "reboot", "host": host.name, "boot_id": old})
+    # The connection may end before the response; the next step finds out what happened.
+    with suppress(UnreachableError):
+        result = context.ssh.run(host, ["sh", "-c", REBOOT, "reboot", old], timeout=30)
+        if result.status != 0:
+            why = result.err.strip() or f"exit status {result.status}"
+            raise StepError(f"it does not reboot: {why}", hint=f"run systemd-inhibit --list on {host.name}")
+
+
+REQUEST_REBOOT = RequestReboot()
+
+
+class WaitForBoot(NoUndo):
+    """Ensure that each host has another boot ID, and that its kubelet reports Ready with it."""
+
+    title = "Wait for the hosts to boot"
+    commits = RequestReboot.commits
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        return [f"Wait at most {_options(plan).boot_timeout} s for a new boot ID, then until the node is Ready."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Wait for all hosts in parallel."""
+        return failures_on(hosts, partial(_wait, context))
+
+
+def _wait(context: StepContext, host: Host) -> None:
+    how = _options(context.plan)
+    old = new = context[_BOOT_IDS].get(host.name) or how.boot_ids[host.name]
+
+    def not_booted() -> str:
+        nonlocal new
+        # Otherwise SSH itself waits for the host, beyond the timeout.
+        context.answered.discard(host.name)
+        try:
+            new = _boot_id(context, host)
+        except UnreachableError as e:
+            if not is_away(e):
+                raise
+            return e.message
+        return "it still has its old boot ID" if new == old else ""
+
+    def not_ready() -> str:
+        for node in nodes(context.kube, [host.name]):
+            # Until then, Ready is from before the reboot.
+            if node.status.info.boot_id != new:
+                return "its kubelet has not reported since the boot"
+            return "" if node.ready else node.why_not_ready or "the kubelet gives no reason"
+        return "its Node is deleted"
+
+    context.say(f"{host.name}: waiting for a new boot ID")
+    if why := wait_while(context.clock, not_booted, timeout=Exact(how.boot_timeout), every=1.0):
+        is_worker = context.plan.change != REPAIR and host.name not in context.cluster.control_plane
+        lost = f"; if it is lost: scaler replace-node {host.name} --dead" if is_worker else ""
+        raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console" + lost)
+    context.answered.add(host.name)
+    if host.name in context.plan.identities and (
+        why := converge(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)
+    ):
+        why = f"it has booted, and is not Ready after {limit_text(READY_SECONDS)}: {why}{failing_units(context, host)}"
+        raise StepError(why, hint=f"see journalctl --boot -u kubelet on {host.name}")
+
+
+WAIT_FOR_BOOT = WaitForBoot()
+
+
+class FenceHosts(FixedDescription, NoUndo):
+    """Ensure that the BMC of each host reports it as off."""
+
+    title = "Cut the power"
+    description = ("Switch the host off without a shutdown, so that its pods cannot run twice.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Switch all hosts off."""
+        _must_have_own_bmc(context, hosts)
+        _must_be_not_ready(context, hosts)
+        return failures_on(hosts, lambda host: power.switch_off(context.cluster, host, context.clock))
+
+
+FENCE_HOSTS = FenceHosts()

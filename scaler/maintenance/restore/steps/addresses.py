@@ -1,0 +1,95 @@
+"""Restart the pods whose addresses the CNI's restored records lack: the CNI would give these to other pods too."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers import cni
+from scaler.errors import ScalerError
+from scaler.facts import installed_node
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import resources
+from scaler.gateways.ssh import on_each
+from scaler.maintenance.restore.steps.nodes import report_repair
+from scaler.maintenance.restore.steps.observe import READ_HOSTS, cni_clients, member_hosts
+from scaler.model.address_records import NetworkPod
+from scaler.steps.base import FixedDescription, NoUndo
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from scaler.model.address_records import AddressRecords
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+RESTART_SECONDS = 60.0
+
+
+class RenewPodAddresses(FixedDescription, NoUndo):
+    """Ensure that no pod keeps an address that the CNI counts as free, or as another pod's."""
+
+    title = "Compare the pods' addresses with the CNI's records"
+    description = ("Restart each pod whose address the restored records lack; it keeps its name and its volumes.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Terminate the sandboxes; the last step lists the pods that are left."""
+        del hosts
+        try:
+            if _read_records(context):
+                _restart_unrecorded(context)
+        except ScalerError as e:
+            context.warn(f"the pods' addresses are not compared with the CNI's records: {e.message}")
+        return {}
+
+
+def _restart_unrecorded(context: StepContext) -> None:
+    hosts = [host for host in member_hosts(context.cluster) if host.name in context[READ_HOSTS]]
+    # The sandboxes come first: the records then have each one that has started since the restore.
+    sandboxes = on_each(hosts, lambda host: installed_node.read_sandboxes(context.ssh, host))
+    records = _read_records(context)
+    # A kubelet terminates the pods that the data lacks by itself.
+    pods = {pod.uid_on_host: pod for pod in context.kube.scan(resources.PODS, NetworkPod)}
+
+    def restart(host: Host) -> None:
+        found = sandboxes[host.name]
+        if isinstance(found, ScalerError):
+            raise found
+        stale = {}
+        for sandbox in found:
+            pod = pods.get(sandbox.pod_uid)
+            if records and pod and records.lacks(pod, sandbox.addresses):
+                stale[pod.key] = sandbox
+        if stale:
+            installed_node.terminate_sandboxes(context.ssh, host, list(stale.values()))
+            report_repair(context, host.name, f"restarted these pods for new addresses: {', '.join(stale)}")
+
+    for error in on_each(hosts, restart).values():
+        if error:
+            context.warn(error.message)
+
+
+def _read_records(context: StepContext) -> AddressRecords | None:
+    return cni.driver_for(context.cluster.settings.cni).address_records(cni_clients(context))
+
+
+def unrecorded_pods(context: StepContext) -> Iterator[tuple[str, str]]:
+    """Wait for the pods that restart; yield each pod that still has an unrecorded address, with its advice."""
+
+    def read_pods() -> list[NetworkPod]:
+        running = list(context.kube.scan(resources.PODS, NetworkPod, fields="status.phase=Running"))
+        records = _read_records(context)
+        return [pod for pod in running if records and pod.holds_addresses and records.lacks(pod, pod.ips)]
+
+    try:
+        if not _read_records(context):
+            return
+        left = wait_while(context.clock, read_pods, timeout=RESTART_SECONDS, every=2.0)
+    except ScalerError as e:
+        context.warn(f"the pods' addresses are not compared with the CNI's records: {e.message}")
+        return
+    for pod in left:
+        command = f"scaler kubectl -- -n {pod.namespace} delete pod {pod.name}"
+        yield f"Pod {pod.key}", f"the CNI may give its address {pod.ips[0]} to another pod: {command}"
+
+
+RENEW_POD_ADDRESSES = RenewPodAddresses()

@@ -1,0 +1,57 @@
+"""Move restored objects that name a former API endpoint, or a lost master, to the present endpoint."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways.kube import KubeError
+from scaler.maintenance.endpoint.steps import objects
+from scaler.maintenance.restore.steps.observe import planned_nodes
+from scaler.plan.endpoint import find_owner
+from scaler.plan.endpoint_change import EndpointChange
+from scaler.steps.base import FixedDescription, NoUndo
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+
+class MoveRestoredObjects(FixedDescription, NoUndo):
+    """Ensure that no object of the system leads its pods to an endpoint that the cluster has left."""
+
+    title = "Update objects with a former API endpoint"
+    description = (
+        "Replace former endpoints and masters in the system's ConfigMaps and workloads, as set-endpoint does.",
+        "Restart their pods one at a time.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Change the objects, and report those that only the operator can decide."""
+        del hosts
+        cluster, settings = context.cluster, context.cluster.settings
+        if find_owner(context.plan.leaving, settings.api_host, ()):
+            # The result names set-endpoint, which moves the objects too.
+            return {}
+        change = EndpointChange(
+            old=settings.api_endpoint,
+            new=settings.api_endpoint,
+            is_vip=bool(settings.vip),
+            balancers=tuple(host.name for host in cluster.loadbalancers),
+            on_masters=any(host in cluster.masters for host in cluster.loadbalancers),
+        )
+        former = set(planned_nodes(context).former_endpoints) - {change.new}
+        try:
+            objects.move_from(context, former, change)
+        except (StepError, KubeError) as e:
+            context.postpone("api_endpoint", f"pods may use a former one: {e.message}; to finish: {change.command}")
+            return {}
+        direct, _, _ = objects.find_objects(context.kube, cluster, change)
+        for name in direct:
+            context.warn(f"{name} names a single master in place of {change.new}; to change that: {change.command}")
+        return {}
+
+
+MOVE_RESTORED_OBJECTS = MoveRestoredObjects()

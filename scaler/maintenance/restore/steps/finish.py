@@ -1,0 +1,156 @@
+"""Verify a restored control plane, and list where the cluster and the inventory now differ."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways import kube
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import KubeError, resources
+from scaler.maintenance.restore.steps import addresses, traffic
+from scaler.maintenance.restore.steps.data import Paths, restore_of, run_script
+from scaler.maintenance.restore.steps.nodes import REPAIRED, join_command, leave_cordoned
+from scaler.maintenance.upgrade.steps import dns
+from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
+from scaler.plan.endpoint import find_owner
+from scaler.plan.quorum import tolerance
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.host_identity import LEAVING_ANNOTATION
+from scaler.steps.workers.one_pod import start_pod
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+ENDPOINT_SECONDS = 30.0
+
+
+class VerifyRestore(FixedDescription, NoUndo):
+    """Ensure that the API server decrypts the restored Secrets, and that pods start and reach each other."""
+
+    title = "Read a Secret and run smoke tests"
+    description = (
+        "Read Secrets of the restored data, which verifies the encryption key.",
+        "Wait for the API at its endpoint, start a pod on a worker or else on a master, and read its logs.",
+        "Send traffic from pods on that node and on each repaired node. Uncordon the repaired nodes that pass.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Read Secrets, and run the pod; on a master if the workers have no endpoint."""
+        try:
+            context.kube.get(resources.SECRETS, limit=10)
+        except KubeError as e:
+            raise StepError(
+                f"the restored Secrets cannot be read: {e.message}",
+                hint="give the API servers the --encryption-provider-config with the keys from the time of the data",
+            ) from e
+        masters = [host.name for host in context.masters]
+        workers = [host.name for host in context.cluster.working()]
+        if advice := _if_endpoint_is_down(context):
+            context.postpone("api_endpoint", advice)
+            leave_cordoned(context, {name: "it has no API endpoint" for name in workers if name in context[REPAIRED]})
+            workers = []
+        traffic.wait_for_repaired(context)
+        # An unchanged node shows whether a failure is that of the whole cluster.
+        suspect = {*context[REPAIRED], *context.later}
+        workers = [name for name in workers if name not in suspect]
+        # The namespace of a rebuilt master's smoke tests may still be terminating.
+        own = replace(context, run=f"{context.run}-pod")
+        node, failure = start_pod(own, workers or masters, "the restore")
+        if node and not advice:
+            failure = traffic.send_traffic(context, node)
+        if failure:
+            return {hosts[0].name: failure}
+        traffic.uncordon_repaired(context)
+        return {}
+
+
+def _if_endpoint_is_down(context: StepContext) -> str:
+    """Return what to do if the API does not answer through the endpoint of the workers."""
+    cluster, settings = context.cluster, context.cluster.settings
+    lost = find_owner(context.plan.leaving, settings.api_host, ()) or (settings.vip and not cluster.loadbalancers)
+    probe = context.kube.at(settings.api_endpoint).within(5).why_not_ready
+    why = "it is lost" if lost else wait_while(context.clock, probe, timeout=ENDPOINT_SECONDS, every=0.5)
+    if not why or settings.balancer_on_each_node:
+        return ""
+    direct = settings.endpoint_for(context.masters[0], master=True)
+    balancer = "set up a load balancer: scaler add-loadbalancer HOST; or " if settings.vip else ""
+    return (
+        f"workers have no API, since {settings.api_endpoint} does not answer: {why}; {balancer}move the endpoint: "
+        f"scaler set-endpoint --address {direct}"
+    )
+
+
+class FinishRestore(FixedDescription, NoUndo):
+    """Ensure that the members have no temporary copies, and report what is left to do."""
+
+    title = "List the differences from the inventory"
+    description = (
+        "Delete the temporary copies. List each Node that is missing, or should not exist, with its command.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Compare the Nodes with the inventory, then record the end of the restore on each member."""
+        restore = restore_of(context)
+        differences = [*_node_differences(context), *_member_differences(context), *_dns_differences(context)]
+        if context.plan.batches("renews-pod-addresses"):
+            differences += addresses.unrecorded_pods(context)
+        for name, advice in differences:
+            context.postpone(name, advice)
+
+        def finish(host: Host) -> None:
+            found = run_script(context, host, "finish", Paths, "the copies cannot be deleted", suffix=restore.suffix)
+            old_data.update({host.name: found.paths} if found.paths else {})
+
+        old_data = context.measures["old_data"] = dict[str, tuple[str, ...]]()
+        return failures_on([host for host in hosts if host.name in restore.members], finish)
+
+
+def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+    cluster = context.cluster
+    nodes = {node.name: node for node in kube.node_metadata(context.kube)}
+    for host in without(cluster.working(), nodes):
+        yield host.name, f"it is a worker, but the data has no Node for it: scaler add-node {host.name}"
+    for host in without(cluster.masters if cluster.settings.masters_are_nodes else (), nodes):
+        yield host.name, f"it is a master, but the data has no Node for it: scaler add-master {host.name}"
+    listed = {host.name for host in (*cluster.masters, *cluster.workers)}
+    for name, node in nodes.items():
+        if name in context.later:
+            continue
+        if name not in listed:
+            yield name, f"the data has its Node, but it is not in the cluster: scaler kubectl -- delete node {name}"
+        elif RUN_ANNOTATION in node.metadata.annotations:
+            yield name, f"the data has its Node cordoned by an unfinished join: {join_command(context, name)}"
+        elif LEAVING_ANNOTATION in node.metadata.annotations:
+            yield name, f"the data has its Node cordoned by an unfinished run: scaler kubectl -- uncordon {name}"
+
+
+def _dns_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+    settings = context.cluster.settings
+    deployment = dns.read_own(context.kube, settings)
+    if deployment and (why := deployment.why_behind(settings.coredns_image)):
+        yield "CoreDNS", f"{why}: scaler upgrade --to {settings.kubernetes_version} --control-plane-only"
+
+
+def _member_differences(context: StepContext) -> Iterator[tuple[str, str]]:
+    cluster, restore = context.cluster, restore_of(context)
+    group = "masters" if cluster.own_etcd else "etcd"
+    for name in restore.fenced.values():
+        yield name, "it is fenced, and still has the old data and its keys: reinstall it before it is switched on"
+    for host in without((*cluster.masters, *without(cluster.etcd, restore.masters)), restore.members):
+        remove = f"scaler {REMOVE_COMMANDS['masters' if host in cluster.masters else 'etcd']} {host.name} --allow-even"
+        if host.name in context.plan.dead:
+            yield host.name, f"it is lost, and still in the cluster: {remove} --dead"
+        elif host in cluster.etcd:
+            yield host.name, f"its member has no data; remove it, then add it again: {remove}"
+    if restore.fenced and not tolerance(count := len(cluster.etcd)):
+        hosts = " ".join(["HOST"] * (3 - count))
+        yield "etcd", f"it tolerates no failure; put new hosts on standby, then: scaler {ADD_COMMANDS[group]} {hosts}"
+
+
+VERIFY_RESTORE, FINISH_RESTORE = VerifyRestore(), FinishRestore()

@@ -1,0 +1,48 @@
+"""Let the kubelet and the CNI's agent of a repaired node read their new Node, which they do only at their start."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.maintenance.restore.steps.nodes import REPAIRED, leave_cordoned
+from scaler.maintenance.restore.steps.observe import READ_HOSTS
+from scaler.steps import units
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
+from scaler.steps.rejoin.pods import DELETE_DAEMON_PODS, RESET_POD_NETWORK
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+
+class ReconnectNodes(FixedDescription, NoUndo):
+    """Ensure that the repaired nodes work with their new Nodes."""
+
+    title = "Reconnect the repaired nodes"
+    description = ("On each repaired node, restart the kubelet and the CNI's pod. Other pods keep running.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Change the nodes in parallel; one that fails stays cordoned."""
+        del hosts
+        if not context[REPAIRED]:
+            context.step_result = "No node to reconnect"
+        for action in (_restart_kubelets, DELETE_DAEMON_PODS.apply, RESET_POD_NETWORK.apply):
+            leave_cordoned(context, action(context, list(context[REPAIRED].values())))
+        return {}
+
+
+def _restart_kubelets(context: StepContext, hosts: Sequence[Host]) -> Failures:
+    """Restart the kubelets that run; someone may have stopped the others on purpose."""
+
+    def restart(host: Host) -> None:
+        unit = context[READ_HOSTS][host.name].kubelet_unit
+        if unit and (error := units.restart(context, host, "kubelet", unit)):
+            raise StepError(f"{unit} did not restart: {error}")
+
+    return failures_on(hosts, restart)
+
+
+RECONNECT_NODES = ReconnectNodes()

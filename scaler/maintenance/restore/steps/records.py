@@ -1,0 +1,98 @@
+"""Bring the Lease, the shared journals, the Nodes and the inventory in line with the restored control plane."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from scaler.gateways.kube import journals, lease, nodes, pods, resources
+from scaler.gateways.kube.lease import LeaseChangedError
+from scaler.maintenance.restore.recipe import new_balancers
+from scaler.maintenance.restore.steps.data import restore_of
+from scaler.plan.plan import RecordedIdentity
+from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.cluster.inventory import move_hosts
+from scaler.steps.workers.delete_nodes import delete_related
+from scaler.steps.workers.network import LEAVE_NETWORK
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+
+class TakeOverLease(FixedDescription, NoUndo):
+    """Ensure that this run holds the Lease: an earlier holder has not renewed it during the outage, and must stop."""
+
+    title = "Take over the Lease"
+    description = ("Release the Lease that the data has, and take it; until then only this machine is locked.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Release the Lease, and take it."""
+        del hosts
+        if held := lease.inspect(context.kube):
+            with suppress(LeaseChangedError):
+                lease.free(context.kube, held)
+        context.take_lease()
+        return {}
+
+
+class DeleteOldJournals(FixedDescription, NoUndo):
+    """Ensure that no journal of the snapshot counts as an unfinished run, or as a change that the inventory lacks."""
+
+    title = "Delete the snapshot's outdated journals"
+    description = ("Delete the shared journals that are unfinished or name hosts; each machine keeps its own.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Delete their Secrets: the journals that ended or corrected them were lost."""
+        del hosts
+        for run, each in journals.list_stored(context.kube).items():
+            summary = each.summary
+            outdated = each.needed or summary.inventory or summary.balancers or summary.endpoint
+            if outdated and summary.order < restore_of(context).began and run not in context.runs:
+                journals.delete(context.kube, run)
+        return {}
+
+
+class WriteRebuiltHosts(FixedDescription, NoUndo):
+    """Ensure that the inventory has each rebuilt host in the groups of its roles."""
+
+    title = "Write the new hosts into the inventory"
+    description = ("Move the host from 'standby' to its groups in the inventory.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Write the file."""
+        restore = restore_of(context)
+        balancers = new_balancers(context.cluster, restore)
+        for group, names in (("masters", restore.masters), ("etcd", restore.members), ("loadbalancers", balancers)):
+            cluster, new = context.cluster, [host for host in hosts if host.name in names]
+            if new:
+                digest = move_hosts(cluster, new, group, write=True)
+                listed = (*without(getattr(cluster, group), names), *new)
+                standby = tuple(without(cluster.standby, names))
+                context.cluster = cluster.model_copy(update={"hosts_digest": digest, group: listed, "standby": standby})
+        return {}
+
+
+class DeleteLostNodes(FixedDescription, NoUndo):
+    """Ensure that the lost hosts have no Node and no pod, so that their pods start elsewhere at once."""
+
+    title = "Delete the Nodes of the lost hosts"
+    description = ("Delete the Node with its pods and the CNI's objects, and deny its kubelet a new Node.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Delete the Nodes first, so that no replacement of a pod is scheduled there."""
+        names = [host.name for host in hosts]
+        # An adopted cluster denies a lost host its Node by the machine ID.
+        known = {n.name: RecordedIdentity(machine_id=n.status.info.machine_id) for n in nodes(context.kube, names)}
+        context.kube.delete(resources.NODES, names)
+        for host in hosts:
+            pods.end_at_once(context.kube, pods.on_node(context.kube, host.name))
+        delete_related(replace(context, plan=context.plan.model_copy(update={"identities": known})), hosts)
+        return LEAVE_NETWORK.apply(context, hosts)
+
+
+TAKE_OVER_LEASE, DELETE_OLD_JOURNALS = TakeOverLease(), DeleteOldJournals()
+WRITE_REBUILT_HOSTS, DELETE_LOST_NODES = WriteRebuiltHosts(), DeleteLostNodes()

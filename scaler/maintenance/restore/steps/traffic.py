@@ -1,0 +1,75 @@
+"""Send traffic between pods after a restore, and uncordon the repaired nodes that pass."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from scaler.gateways import kube
+from scaler.gateways.clock import wait_while
+from scaler.maintenance.restore.steps.nodes import REPAIRED, cordon_for_test, leave_cordoned
+from scaler.maintenance.restore.steps.observe import planned_nodes
+from scaler.model.rejoin import BEFORE_ANNOTATION
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps.cluster.dns import SPREAD_DNS
+from scaler.steps.context import UntestedError
+from scaler.steps.rejoin.cordons import was_cordoned
+from scaler.steps.workers import one_pod
+from scaler.steps.workers.smoke_tests import run_smoke_tests
+from scaler.verify.peers import candidates
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.steps.base import Failures, StepContext
+
+
+def wait_for_repaired(context: StepContext) -> None:
+    """Wait until the repaired nodes can run pods; the others stay cordoned."""
+    names = [*context[REPAIRED]]
+
+    def unusable() -> Failures:
+        one_pod.approve_requests(context, names)
+        reasons = {node.name: one_pod.why_unusable(context, node) for node in kube.nodes(context.kube, names)}
+        return {name: f"it {why}" for name, why in reasons.items() if why}
+
+    if names:
+        leave_cordoned(context, wait_while(context.clock, unusable, timeout=one_pod.NODE_SECONDS, every=1.0))
+
+
+def send_traffic(context: StepContext, sample: str) -> str:
+    """Run the smoke tests on the repaired nodes and on the node ``sample``; return the reasons if none passes."""
+    names = list(dict.fromkeys([sample, *context[REPAIRED]]))
+    try:
+        failures = _test(context, names, "net")
+        if failures:
+            # kube-proxy and the CNI wait up to a minute before they connect to the API again.
+            context.say(f"repeating the smoke tests on {', '.join(failures)}")
+            failures = _test(context, list(failures), "net2")
+    except UntestedError as e:
+        context.warn(f"no traffic was sent to verify the restore: {e.message}; test it later: scaler verify {sample}")
+        return ""
+    if len(failures) == len(names):
+        return "; ".join(f"the smoke tests fail on {name}: {why}" for name, why in failures.items())
+    if sample in failures and sample in planned_nodes(context).names:
+        for node in kube.nodes(context.kube, [sample]):
+            cordon_for_test(context, node)
+    leave_cordoned(context, {name: f"its smoke tests fail: {why}" for name, why in failures.items()})
+    return ""
+
+
+def _test(context: StepContext, names: Sequence[str], suffix: str) -> Failures:
+    masters = [master.name for master in context.cluster.masters]
+    peers = [node for node in candidates(context.kube, names, masters) if node.name not in context.later]
+    # The namespace of an earlier test may still be terminating.
+    own = replace(context, run=f"{context.run}-{suffix}")
+    return run_smoke_tests(own, names, peers, masters, context.cluster.hosts())
+
+
+def uncordon_repaired(context: StepContext) -> None:
+    """End the repair of the nodes; a cordon that people had set stays."""
+    if names := [*context[REPAIRED]]:
+        context.kube.uncordon(node.name for node in kube.nodes(context.kube, names) if not was_cordoned(node))
+        context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
+        # The restored DNS pods, and those that replaced lost ones, could not use these nodes.
+        SPREAD_DNS.apply(context, list(context[REPAIRED].values()))

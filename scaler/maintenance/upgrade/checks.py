@@ -1,0 +1,156 @@
+"""Check what an upgrade needs of the whole cluster, and fetch its binaries."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from scaler.app.control_plane import balancer_checks
+from scaler.app.inventory import digests
+from scaler.drivers import installer
+from scaler.errors import GuardError, IntegrityError, NotOfferedError, PreflightError
+from scaler.gateways.local.store import Binary, read_manifest
+from scaler.gateways.ssh import on_each
+from scaler.install.binaries import needed_binaries
+from scaler.maintenance.upgrade import recipe
+from scaler.maintenance.upgrade.steps.control_plane import why_master_needed, why_member_needed
+from scaler.model import versions
+from scaler.model.clouds import CloudCluster
+from scaler.model.summaries import by_host
+from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
+from scaler.plan import quorum, skew
+from scaler.steps.control_plane.api_servers import client_for
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+    from scaler.app.session import Session
+    from scaler.maintenance.upgrade.facts import HostComponents
+    from scaler.model.inventory import Cluster
+    from scaler.model.state import ClusterState
+    from scaler.model.upgrade import Upgrade
+    from scaler.steps.base import StepContext
+
+_CLOUD_WAYS = {
+    "ack": "aliyun cs UpgradeCluster",
+    "aks": "az aks upgrade",
+    "eks": "aws eks update-cluster-version",
+    "gke": "gcloud container clusters upgrade",
+    "tke": "tccli tke UpdateClusterVersion",
+}
+_DEPRECATED = "apiserver_requested_deprecated_apis"
+
+
+def must_be_own(cluster: Cluster | CloudCluster) -> None:
+    """Raise NotOfferedError, with the way to upgrade it, for a cluster that scaler did not build."""
+    if isinstance(cluster, CloudCluster):
+        raise NotOfferedError(
+            f"cluster {cluster.name} is of kind {cluster.settings.kind}: the cloud upgrades it",
+            hint=f"upgrade its control plane with {_CLOUD_WAYS[cluster.settings.kind]}; "
+            "then replace each pool: scaler pool replace OLD NEW",
+        )
+    if cluster.settings.adopted:
+        tool = installer.tool_of(cluster)
+        raise NotOfferedError(
+            f"{tool.name if tool else 'another installer'} set up cluster {cluster.name}, and only that can upgrade it",
+            hint=f"check the hosts with scaler lint --for VERSION, upgrade with "
+            f"{tool.upgrade_command if tool else 'that installer'}, then run: "
+            f"scaler adopt --refresh --reference NODE --name {cluster.name}",
+        )
+
+
+def must_keep_skew(state: ClusterState, found: Mapping[str, HostComponents], upgrade: Upgrade) -> None:
+    """Refuse new API servers that do not support a component, also on a node that is not in the inventory."""
+    present = {(node.name, "kubelet"): node.status.info.kubelet_version.lstrip("v") for node in state.nodes}
+    for name, each in found.items():
+        present |= {(name, c): own[0] for c in (*CONTROLLERS, "kube-proxy") if (own := each.versions_of(c))}
+    target = [upgrade.versions["kubernetes"]]
+    lines = [(n, f"{n}: {why}") for (n, c), v in present.items() for why in skew.beside_apiservers(c, v, target)]
+    if lines and upgrade.with_any(API_SERVER):
+        first = f"scaler upgrade --to {min(found_versions(found, 'kube-apiserver'), key=versions.parts)}"
+        raise PreflightError(by_host(lines), hint=f"upgrade these nodes first: {first}; nothing was changed")
+
+
+def found_versions(found: Mapping[str, HostComponents], *components: str) -> list[str]:
+    """Return the running and the installed versions of ``components`` on all hosts."""
+    return [version for each in found.values() for name in components for version in each.versions_of(name)]
+
+
+def etcd_before(found: Mapping[str, HostComponents], oldest: str) -> str:
+    """Return the ``oldest`` version of the members, or an older one that an interrupted upgrade has kept."""
+    kept = [installed.previous_etcd.lstrip("v") for installed in found.values() if installed.previous_etcd]
+    return min([oldest, *kept], key=versions.parts)
+
+
+def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_apis: bool) -> Iterator[str]:
+    """Yield the warnings for the restarts of etcd and the API servers; raises an error if they cannot begin."""
+    cluster, members, masters = session.cluster, upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
+    if not (members or masters):
+        return
+    context, hosts = session.context_for_planning(recipe.CHANGE), cluster.hosts()
+    first = hosts[(members or masters)[0]]
+    why = why_member_needed(context, first if members else None)
+    if why := why or why_master_needed(context, first):
+        raise GuardError(
+            f"{first.name} cannot restart: {why}", hint="repair that first, see scaler status; nothing was changed"
+        )
+    yield from balancer_checks.inspect(context)
+    if members and not quorum.tolerance(len(cluster.etcd)):
+        yield f"etcd has fewer than 3 members, so the API is down while one restarts: {', '.join(members)}"
+    api_host, balancers = cluster.settings.api_host, {host.name for host in cluster.loadbalancers}
+    if masters and not cluster.masters[1:]:
+        yield f"{masters[0]} is the only master, so the API is down while its API server restarts; pods keep running"
+    elif direct := [n for n in masters if api_host in hosts[n].aliases and n not in balancers]:
+        yield f"api_endpoint is on {direct[0]}, so its clients have no API while that API server restarts"
+    if masters:
+        # With a new API server, the APIs are lost already.
+        allowed = allow_removed_apis or len(masters) < len(cluster.masters)
+        yield from _check_removed_apis(context, upgrade.versions["kubernetes"], allowed=allowed)
+
+
+def _check_removed_apis(context: StepContext, target: str, *, allowed: bool) -> Iterator[str]:
+    """Refuse the APIs that ``target`` lacks, and that were requested since an API server started; or warn of them."""
+    found, removed = on_each(context.masters, lambda master: client_for(context, master).metrics()), set()
+    for name, text in found.items():
+        if not isinstance(text, str):
+            yield f"{name}: its requests for APIs that {target} removes are not known: {text.message}"
+            continue
+        lines = "".join(line for line in text.splitlines(keepends=True) if line.startswith(_DEPRECATED + "{"))
+        for labels in (sample.labels for each in text_string_to_metric_families(lines) for sample in each.samples):
+            if versions.reached(target, release := labels.get("removed_release", "")):
+                api = "/".join(filter(None, (labels.get("group"), labels.get("version"))))
+                removed.add(f"clients request {labels.get('resource')} of {api}, which {release} removes")
+    if removed and not allowed:
+        raise PreflightError(
+            "\n".join(sorted(removed)),
+            hint="move the clients to newer APIs; the audit log marks their writes with k8s.io/removed-release. "
+            "API servers report a request until they restart, so then add --allow-removed-apis; nothing was changed",
+        )
+    yield from sorted(removed)
+
+
+def fetch_binaries(
+    session: Session, upgrade: Upgrade, binaries: Iterable[Binary], progress: Callable[[str], None]
+) -> dict[str, str]:
+    """Verify ``binaries`` on this machine; return the published digests that the manifest lacks for the new versions.
+
+    The manifest stays as it is. The result also has the digests for hosts that join later.
+    """
+    settings = upgrade.applied_to(session.cluster.settings)
+    known, binaries = read_manifest(settings.binaries_manifest), list(binaries)
+    later = needed_binaries(session.cluster.model_copy(update={"settings": settings}))
+    new = set(later) - set(needed_binaries(session.cluster))
+    missing = tuple(sorted(each for each in {*binaries, *new} if each.path not in known))
+    added = digests.add(settings, digests.Missing(session.scratch / "manifest", 0, missing, ()), progress=progress)
+    if added.failed:
+        error = next(iter(added.failed.values()))
+        paths = " ".join(each.path for each in missing if each.path not in added.digests)
+        raise (IntegrityError if isinstance(error, IntegrityError) else PreflightError)(
+            f"{settings.binaries_manifest} lacks digests for {', '.join(added.failed)}: {error.message}",
+            hint=f"get the binaries from a source that you trust, and run in {session.store.root}: "
+            f"sha256sum {paths} >> {settings.binaries_manifest}",
+        )
+    session.store.trust(added.digests)
+    session.store.verify(binaries, progress)
+    return added.digests

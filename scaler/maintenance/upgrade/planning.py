@@ -1,0 +1,318 @@
+"""Plan an upgrade from the version of each component on each host, so the same command continues an earlier one."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app import dns_spread
+from scaler.app.workers.scale import find_pool
+from scaler.engine import history
+from scaler.errors import PreflightError, ScalerError
+from scaler.gateways import kube
+from scaler.gateways.local.store import read_manifest
+from scaler.gateways.ssh import on_each
+from scaler.install import component_files
+from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.reboot import workloads
+from scaler.maintenance.upgrade import checks, dns, recipe
+from scaler.maintenance.upgrade import versions as upgrade_versions
+from scaler.maintenance.upgrade.binaries import NewBinaries
+from scaler.maintenance.upgrade.hosts import HostCheck, components_of, read_components
+from scaler.maintenance.upgrade.steps.components import upgrade_in
+from scaler.maintenance.upgrade.steps.dns import read_own
+from scaler.maintenance.upgrade.steps.files import write_versions
+from scaler.model import versions
+from scaler.model.summaries import by_host, host_list
+from scaler.model.upgrade import (
+    API_SERVER,
+    COMPONENTS,
+    CONTROL_PLANE,
+    MEMBER,
+    NODE,
+    RUNTIME,
+    HostUpgrade,
+    Upgrade,
+    project_of,
+)
+from scaler.plan.catalog.steps import Tag, has_tag
+from scaler.plan.drain import obstacles
+from scaler.plan.plan import Drain, Plan, RecordedIdentity
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.recipes.remove_node import pod_start_steps
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.maintenance.upgrade.facts import HostComponents
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.upgrade import Project
+
+    Progress = Callable[[str], None]
+
+# Beside the new binaries and their copies in the cache.
+_SPARE_BYTES = 512 << 20
+
+
+class UpgradeRequest(NamedTuple):
+    """The requested ``versions`` or releases; ``workers`` are the names of the workers, None for those of ``pool``."""
+
+    versions: Mapping[Project, str]
+    drain: Drain
+    max_unavailable: int = 1
+    pool: str | None = None
+    workers: Collection[str] | None = None
+    skip_unhealthy: bool = False
+    allow_removed_apis: bool = False
+    dns: str = ""
+
+
+def replan(session: Session, plan: Plan, *, progress: Progress) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    upgrade, names = upgrade_in(plan), {host.name for host in plan.hosts}
+    how = UpgradeRequest(upgrade.versions, plan.drain or Drain(), upgrade.max_unavailable, workers=names)
+    return prepare(session, how._replace(allow_removed_apis=True, dns=upgrade.requested_dns), progress=progress)
+
+
+def prepare(session: Session, request: UpgradeRequest, *, progress: Progress) -> Plan:
+    """Inspect the control plane and the requested workers, and return the plan; nothing is changed."""
+    checks.must_be_own(session.cluster)
+    find_pool(session.cluster, request.pool)
+    progress(f"reading cluster {session.name}")
+    return _Planner(session, request, progress).plan()
+
+
+class _Planner:
+    def __init__(self, session: Session, request: UpgradeRequest, progress: Progress) -> None:
+        self.session, self.cluster, self.request, self.progress = session, session.cluster, request, progress
+        self.state, self.chains = kube.inspect(session.kube), history.chains(session.all_runs())
+        cluster = self.cluster
+        workers = [h for h in cluster.working(request.pool) if request.workers is None or h.name in request.workers]
+        self.nodes = {host.name for host in (*cluster.masters, *workers)}
+        self.serving = {host.name for host in (*cluster.etcd, *cluster.masters)}
+        self.hosts = {host.name: host for host in (*cluster.etcd, *cluster.masters, *workers)}
+        progress("reading " + host_list(self.hosts))
+        read = on_each(self.hosts.values(), self._read)
+        self.found = {name: each for name, each in read.items() if not isinstance(each, ScalerError)}
+        # The hosts that cannot be upgraded now, with the reasons.
+        self.refused = {name: [each.with_hint] for name, each in read.items() if isinstance(each, ScalerError)}
+
+    def _read(self, host: Host) -> HostComponents:
+        return read_components(self.session.ssh, self.cluster, host, node=host.name in self.nodes)
+
+    def plan(self) -> Plan:
+        cluster, upgrade = self.cluster, self._choose_versions()
+        binaries = NewBinaries(self.session.store)
+        # A component that an earlier run has left may be down, so its host is the first.
+        order = sorted(self.found, key=lambda name: not self.found[name].unfinished)
+        host_checks = {
+            name: HostCheck(cluster, self.hosts[name], self.found[name], upgrade, binaries) for name in order
+        }
+        upgrade = self._with_pending(upgrade, host_checks)
+        self._skip_or_refuse(upgrade)
+        checks.must_keep_skew(self.state, self.found, upgrade)
+        write_versions(cluster, upgrade.applied_to(cluster.settings), write=False)
+        upgrade, dns_warnings = self._with_dns(upgrade)
+        upgrade, host_warnings = self._with_files(self._with_binaries(upgrade), host_checks)
+        upgrade = self._without_refused(upgrade)
+        allow = self.request.allow_removed_apis
+        warnings = [*checks.inspect_control_plane(self.session, upgrade, allow_removed_apis=allow)]
+        warnings += [*host_warnings, *dns_warnings]
+        warnings += [f"{name} is not upgraded: {why}" for name, reasons in self.refused.items() for why in reasons]
+        return self._with_steps(upgrade, [*warnings, *self._etcd_advice(upgrade)])
+
+    def _choose_versions(self) -> Upgrade:
+        settings = self.cluster.settings
+        own_store = settings.binaries != type(settings).model_fields["binaries"].default
+        patches = upgrade_versions.Patches(read_manifest(settings.binaries_manifest), own_store=own_store)
+        running = {project_of(name): checks.found_versions(self.found, name) for name in (*MEMBER, *API_SERVER)}
+        chosen = upgrade_versions.choose(self.request.versions, settings, running, patches)
+        before = {
+            project: min(present, key=versions.parts)
+            for project in chosen
+            if (present := checks.found_versions(self.found, *(c for c in COMPONENTS if project_of(c) == project)))
+        }
+        if "etcd" in before:
+            before["etcd"] = checks.etcd_before(self.found, before["etcd"])
+        return Upgrade(versions=chosen, before=before, max_unavailable=self.request.max_unavailable)
+
+    def _earlier(self, name: str) -> list[history.Run]:
+        return [run for run in self.chains.get(name, ()) if run.change == recipe.CHANGE]
+
+    def _other_runs(self, name: str) -> list[history.Run]:
+        return [run for run in self.chains.get(name, ()) if run.change != recipe.CHANGE and run.has_changed(name)]
+
+    def _has_begun(self, name: str, *tags: Tag) -> bool:
+        return any(has_tag(step, *tags) for run in self._earlier(name) for step in run.begun.get(name, ()))
+
+    def _components(self, name: str) -> list[str]:
+        return components_of(self.cluster, self.hosts[name], node=name in self.nodes)
+
+    def _with_pending(self, upgrade: Upgrade, host_checks: Mapping[str, HostCheck]) -> Upgrade:
+        """Add the components to upgrade on each host, and refuse the hosts whose state forbids that."""
+        hosts = {}
+        for name, check in host_checks.items():
+            hosts[name] = HostUpgrade(components=check.pending(self._components(name)))
+            if hosts[name].components and (reasons := list(self._obstacles(name, hosts[name]))):
+                self.refused[name] = reasons
+        return upgrade.model_copy(update={"hosts": hosts})
+
+    def _with_files(self, upgrade: Upgrade, host_checks: Mapping[str, HostCheck]) -> tuple[Upgrade, list[str]]:
+        """Add the files to write, with their warnings; refuse the hosts whose files the new versions do not accept."""
+        hosts, warnings = dict(upgrade.hosts), []
+        for name, check in host_checks.items():
+            if name in self.refused:
+                continue
+            checked = check.check(self._components(name))
+            hosts[name] = checked.change
+            if checked.errors:
+                self.refused[name] = checked.errors
+            else:
+                warnings += [f"{name}: {text}" for text in checked.warnings]
+        return upgrade.model_copy(update={"hosts": hosts}), warnings
+
+    def _with_dns(self, upgrade: Upgrade) -> tuple[Upgrade, Sequence[str]]:
+        """Add the new image of CoreDNS, with the warnings about it."""
+        settings, requested = self.cluster.settings, self.request.dns
+        deployment = read_own(self.session.kube, settings)
+        change, warnings = dns.choose(deployment, settings.coredns_image, upgrade.versions["kubernetes"], requested)
+        if change:
+            write_versions(self.cluster, settings.model_copy(update={"coredns_image": change.image}), write=False)
+        return upgrade.model_copy(update={"dns": change, "requested_dns": requested}), warnings
+
+    def _obstacles(self, name: str, change: HostUpgrade) -> Iterator[str]:
+        if foreign := change.among(self.found[name].foreign):
+            yield f"scaler did not install its {foreign[0]}; replace the host"
+            return
+        for run in self._other_runs(name)[-1:]:
+            yield f"run {run.name} ({run.change}) has not finished with it"
+        if change.among(NODE):
+            yield from self._why_node_is_unhealthy(name)
+
+    def _why_node_is_unhealthy(self, name: str) -> Iterator[str]:
+        node, found = self.state.node(name), self.found[name]
+        if node is None:
+            command = "add-master" if name in self.serving else "add-node"
+            yield f"its Node is not found; to create it: scaler {command} {name}"
+        elif node.status.info.machine_id not in {"", found.machine_id}:
+            yield f"the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
+        elif run := node.metadata.annotations.get(RUN_ANNOTATION):
+            yield f"run {run} has not finished its join"
+        elif not node.ready and not set(found.unfinished) & set(NODE):
+            yield f"it is not Ready ({node.why_not_ready})"
+
+    def _skip_or_refuse(self, upgrade: Upgrade) -> None:
+        """Refuse the hosts that cannot be upgraded, unless they are to be skipped, and the others can do without them.
+
+        The inventory gets the new versions only once all API servers and members have them.
+        """
+        complete = upgrade.applied_to(self.cluster.settings) == self.cluster.settings
+        complete &= versions.reached(self.state.server_version, upgrade.versions["kubernetes"])
+        needed = set() if complete and not upgrade.with_any(CONTROL_PLANE) else self.serving & self.refused.keys()
+        if needed or (self.refused and not self.request.skip_unhealthy):
+            lines = ((n, f"{n} cannot be upgraded: {why}") for n, reasons in self.refused.items() for why in reasons)
+            advice = ": the control plane is upgraded only as a whole" if needed else ", or add --skip-unhealthy"
+            runs = sorted({run.name for name in self.refused for run in self._other_runs(name)[-1:]})
+            resume = "".join(f"; to finish the run: scaler runs resume {run}" for run in runs)
+            raise PreflightError(by_host(lines), hint=f"repair that first{advice}{resume}; nothing was changed")
+
+    def _without_refused(self, upgrade: Upgrade) -> Upgrade:
+        """Return ``upgrade`` with the hosts that change, or that an earlier run has not finished."""
+        self._skip_or_refuse(upgrade)
+        hosts = {n: each for n, each in upgrade.hosts.items() if each.components or self._earlier(n)}
+        return upgrade.model_copy(update={"hosts": {n: each for n, each in hosts.items() if n not in self.refused}})
+
+    def _with_binaries(self, upgrade: Upgrade) -> Upgrade:
+        """Fetch the binaries, and refuse the hosts that have no room for them."""
+        settings, store = upgrade.applied_to(self.cluster.settings), self.session.store
+        files = {
+            name: component_files.binaries(settings.for_host(self.hosts[name]), each.components)
+            for name, each in upgrade.hosts.items()
+            if each.components and name not in self.refused
+        }
+        every = [binary for own in files.values() for binary in own]
+        digests = checks.fetch_binaries(self.session, upgrade, every, self.progress) if every else {}
+        for name, own in files.items():
+            needed = 2 * sum(store.path(binary).stat().st_size for binary in own) + _SPARE_BYTES
+            for place, free in self.found[name].free.items():
+                if free < needed:
+                    self.refused[name] = [f"{place} has {free >> 20} MiB free, and needs {needed >> 20} MiB"]
+        return upgrade.model_copy(update={"digests": digests})
+
+    def _etcd_advice(self, upgrade: Upgrade) -> Iterator[str]:
+        target, etcd = upgrade.versions["kubernetes"], upgrade.versions["etcd"]
+        usual = versions.newest_row(versions.facts().etcd_default, target) or ""
+        if upgrade.with_any(API_SERVER) and not versions.reached(etcd, usual):
+            yield (
+                f"etcd {etcd} is enough for Kubernetes {versions.release(target)}, which is tested with {usual}; "
+                f"to upgrade etcd too, add --with etcd={versions.next_minor(etcd)}"
+            )
+
+    def _needs_drain(self, name: str, upgrade: Upgrade) -> bool:
+        """Return whether the node gets a new minor or runtime, or an earlier run has cordoned it."""
+        oldest = next(iter(self.found[name].versions_of("kubelet")), "")
+        new_minor = not versions.reached(oldest, upgrade.versions["kubernetes"])
+        return new_minor or bool(upgrade.on(name).among(RUNTIME)) or self._has_begun(name, "cordons-for-maintenance")
+
+    def _needs_snapshot(self, upgrade: Upgrade) -> bool:
+        """Return whether etcd or the API servers change, and none has yet: only such a snapshot leads back."""
+        members, masters = upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
+        alike = all(len({*checks.found_versions(self.found, name)}) == 1 for name in (*MEMBER, *API_SERVER))
+        earlier = any(self._has_begun(name, "disables-backend") for name in self.serving)
+        return bool(members or masters) and (alike or not earlier)
+
+    def _resumed_run(self) -> str:
+        """Return the last unfinished upgrade, if this plan leaves none of its hosts out."""
+        last = max((run for name in self.found for run in self._earlier(name)), key=lambda r: r.order, default=None)
+        return last.name if last and not self.refused and self.nodes >= set(last.hosts) - self.serving else ""
+
+    def _with_steps(self, upgrade: Upgrade, warnings: Sequence[str]) -> Plan:
+        cluster, drain = self.cluster, self.request.drain.model_copy(update={"nodes_return": True})
+        begun = {n for n in upgrade.hosts if self._has_begun(n, "cordons-for-maintenance", "upgrades-node")}
+        names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
+        drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
+        later = workloads.in_service(self.state, begun)
+        requested = _batches(cluster, names, begun, upgrade.max_unavailable)
+        predicted = [*workloads.forecasts(self.session, later, requested, drained, drain)]
+        batches, pods = [batch for batch, _ in predicted], [pod for _, each in predicted for pod in each.pods]
+        still_down = workloads.still_down(self.session, later, drained, pods)
+        obstacles.refuse([*still_down, *(obstacle for _, each in predicted for obstacle in each.obstacles)])
+        first = recipe.control_plane_steps(cluster, upgrade, snapshot=self._needs_snapshot(upgrade))
+        first += recipe.dns_steps(upgrade, [host.name for host in cluster.masters if host.name not in self.refused])
+        planned = {*upgrade.hosts, *(name for spec in first for name in spec.hosts)}
+        states = recipe.UpgradeStates(drained, begun)
+        nodes = {name: node for name in names if (node := self.state.node(name))}
+        left = [host.name for host in cluster.working() if host.name not in self.nodes]
+        add_ons = "the CNI and other add-ons" if upgrade.dns else "the CNI, CoreDNS and other add-ons"
+        plan = Plan(
+            change=recipe.CHANGE,
+            cluster=cluster.name,
+            hosts=tuple(host for name, host in self.hosts.items() if name in planned),
+            steps=(
+                *first,
+                *recipe.last_steps([name for name in self.found if name in planned and name not in names]),
+                *(pod_start_steps(batches[0], pods) if batches and not begun else ()),
+                *(spec for batch in batches for spec in recipe.node_steps(cluster, upgrade, batch, states)),
+            ),
+            present=tuple(name for name in self.found if name not in planned and name not in self.refused),
+            warnings=tuple(dict.fromkeys((*warnings, *(text for _, each in predicted for text in each.warnings)))),
+            untouched=add_ons + (f"; workers {host_list(left)}" if left else ""),
+            on_failure="undo",
+            adds_to="",
+            drain=drain,
+            identities={
+                n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()
+            },
+            pods=tuple(pods),
+            upgrade=upgrade,
+            resumes=self._resumed_run(),
+            skipped=self.session.skipped_balancers,
+        )
+        return dns_spread.add_to_upgrade(self.session, self.state, plan)
+
+
+def _batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:
+    """Return the nodes that are upgraded together: those of an earlier run, each master, one worker, the others."""
+    masters = [(host.name,) for host in cluster.masters if host.name in names and host.name not in begun]
+    others = reboot.batches(cluster, [name for name in names if (name,) not in masters], begun, size)
+    return sorted([*masters, *others], key=lambda batch: batch[0] not in begun)

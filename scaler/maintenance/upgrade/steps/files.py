@@ -1,0 +1,105 @@
+"""Copy the new binaries to all hosts, write the new versions to the inventory, and delete what is left over."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from itertools import groupby
+from typing import TYPE_CHECKING
+
+from scaler.gateways import inventory
+from scaler.gateways.ansible.payload import CACHE
+from scaler.gateways.inventory import variable_edits
+from scaler.gateways.kube import endpoint
+from scaler.gateways.local.store import add_digests
+from scaler.install import component_files
+from scaler.install.transfer import HostFile, from_store
+from scaler.maintenance.upgrade.steps import components
+from scaler.model.upgrade import COMPONENTS
+from scaler.steps import send_ahead
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.upgrade import Project
+    from scaler.steps.base import Failures, StepContext
+
+
+class StageBinaries(FixedDescription, NoUndo):
+    """Ensure that the manifest has the new digests, and that each host's cache has its new binaries."""
+
+    title = "Copy the new binaries"
+    description = (f"Add missing digests to the manifest. Copy the binaries to {CACHE}; nothing is restarted.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Copy the binaries to one etcd member at a time, then to all other hosts; stop at the first failure."""
+        upgrade = components.upgrade_in(context.plan)
+        settings = upgrade.applied_to(context.cluster.settings)
+        if upgrade.digests:
+            add_digests(settings.binaries_manifest, upgrade.digests)
+
+        def needs(host: Host) -> tuple[str, ...]:
+            return upgrade.on(host.name).components
+
+        def files(host: Host) -> Sequence[HostFile]:
+            return from_store(context.store, component_files.binaries(settings.for_host(host), needs(host)))
+
+        def stage(group: Sequence[Host]) -> Failures:
+            # Hosts that need the same files serve each other.
+            for _, alike in groupby(sorted(group, key=needs), needs):
+                send_ahead.start(context, list(alike), files)
+            own = {host.name: components.variables(context, host) | {"scaler_state": "cached"} for host in group}
+            return send_ahead.install(context, components.PLAYBOOK, "workers", group, own)
+
+        # Writes of the cluster wait if the disks of most members are busy.
+        others = without(hosts, {host.name for host in context.cluster.etcd})
+        turns = [*([host] for host in without(hosts, {host.name for host in others})), others]
+        return next(filter(None, map(stage, turns)), {})
+
+
+def write_versions(cluster: Cluster, wanted: Settings, *, write: bool) -> None:
+    """Write the versions of ``wanted`` to the inventory; without ``write``, raise InputError if that would fail."""
+    with endpoint.reporting_file_errors():
+        endpoint.write_files(variable_edits.with_versions(cluster, wanted), write=write)
+
+
+def use_versions(context: StepContext, wanted: Settings) -> None:
+    """Write the versions of ``wanted`` to the inventory, and use them for the rest of the run."""
+    cluster = context.cluster
+    write_versions(cluster, wanted, write=True)
+    digest = inventory.digest(cluster.hosts_file)
+    context.cluster = cluster.model_copy(update={"settings": wanted, "hosts_digest": digest})
+
+
+@dataclass
+class WriteVersions(FixedDescription, NoUndo):
+    """Ensure that the inventory has the new versions of ``projects``, or of all, so that new hosts get them."""
+
+    title: str
+    projects: tuple[Project, ...] = ()
+    description = ("Change only the lines with these versions.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Write the inventory."""
+        del hosts
+        use_versions(context, components.upgrade_in(context.plan).applied_to(context.cluster.settings, *self.projects))
+        return {}
+
+
+class FinishUpgrade(FixedDescription, NoUndo):
+    """Ensure that the host has neither its previous files nor copies of the new binaries."""
+
+    title = "Delete the previous files"
+    commits = "it is upgraded"
+    description = (f"Delete the files that were kept for a rollback, and {CACHE}.",)
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Delete the files on all hosts in parallel."""
+        return failures_on(hosts, partial(components.forget, context, among=COMPONENTS, cache=CACHE))
+
+
+STAGE_BINARIES, FINISH_UPGRADE = StageBinaries(), FinishUpgrade()
+WRITE_ETCD_VERSION = WriteVersions("Write etcd's version to the inventory", ("etcd",))
+WRITE_VERSIONS = WriteVersions("Write the new versions to the inventory")

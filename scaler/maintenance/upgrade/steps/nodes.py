@@ -1,0 +1,76 @@
+"""Upgrade the container runtime, the kubelet and kube-proxy of nodes."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways.kube import nodes
+from scaler.gateways.parallel import catch_error
+from scaler.gateways.timeouts import limit_text
+from scaler.maintenance.upgrade.steps import components
+from scaler.model.upgrade import NODE
+from scaler.model.versions import parts
+from scaler.steps.base import FixedDescription, failures_on, without
+from scaler.steps.etcd.health import converge
+from scaler.steps.units import failing_units
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+READY_SECONDS = 90.0
+
+
+class UpgradeNode(FixedDescription):
+    """Ensure that the node's services run the new version, and that its kubelet reports Ready with it."""
+
+    title = "Upgrade nodes"
+    commits = ""
+    description = (
+        "Keep the present files, install the new ones, and restart the node's services. Containers keep running.",
+        "Wait until the kubelet reports its new version, and the node is Ready.",
+    )
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Upgrade all nodes in parallel."""
+
+        def restart(host: Host) -> None:
+            components.restart(context, host, NODE, new=True)
+            _must_work(context, host)
+
+        failures = components.install(context, hosts, NODE)
+        return failures | failures_on(without(hosts, failures), restart)
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Restore the previous files; raises StepError if the node does not work with them."""
+        components.restore(context, host, NODE)
+        _must_work(context, host)
+        components.forget(context, host, NODE)
+        context.warn(f"{host.name} has its previous files back, and is Ready")
+
+
+def _must_work(context: StepContext, host: Host) -> None:
+    if why := converge(context.clock, partial(_why_not_working, context, host), timeout=READY_SECONDS, every=1.0):
+        raise StepError(f"{why} {limit_text(READY_SECONDS)} after its restart{failing_units(context, host)}")
+
+
+def _why_not_working(context: StepContext, host: Host) -> str:
+    units = components.read_units(context, host, NODE)
+    if stopped := [unit.component for unit in units if not unit.running or unit.running != unit.version]:
+        return f"{stopped[0]} does not run"
+    # A Node stays Ready for a while after its kubelet has stopped.
+    if error := catch_error(lambda: context.kube.within(5).probe_kubelet(host.name)):
+        return f"the kubelet does not answer ({error.message})"
+    for node in nodes(context.kube, [host.name]):
+        reported = node.status.info.kubelet_version
+        if any(unit.component == "kubelet" and parts(unit.version) != parts(reported) for unit in units):
+            return f"the Node still has the version {reported}"
+        return "" if node.ready else f"the node is not Ready ({node.why_not_ready})"
+    return "the Node is deleted"
+
+
+UPGRADE_NODE = UpgradeNode()
