@@ -304,6 +304,21 @@ class Plan(AnyPlan):
         return bool(self.reboot or (self.drain and self.kind.effect == "maintenance"))
 
     @property
+    def new_endpoint(self) -> str:
+        """Return the API endpoint to which the plan moves the cluster's hosts; empty if it moves none."""
+        return self.endpoint.new if self.endpoint else ""
+
+    @property
+    def replaces_endpoint(self) -> bool:
+        """Return whether ``new_endpoint`` is new to the cluster, and not only to hosts that a move has left out."""
+        return self.endpoint is not None and self.endpoint.old != self.endpoint.new
+
+    @property
+    def hosts_on_former_endpoint(self) -> tuple[str, ...]:
+        """Return the hosts that the plan cannot move to ``new_endpoint``."""
+        return tuple(self.endpoint.away) if self.endpoint else ()
+
+    @property
     def named_hosts(self) -> set[str]:
         """Return the names of the plan's hosts and candidates."""
         return {*(host.name for host in self.hosts), *self.candidates}

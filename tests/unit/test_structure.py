@@ -39,7 +39,7 @@ def test_no_step_and_no_recipe_checks_whether_the_cluster_is_adopted() -> None:
     # A recipe may fill the plan's fields of these names.
     names = "masters_from_reference|from_model|from_master|worker_model"
     question = re.compile(rf"^(?! *(from |({names})=)).*\.({names})\b", re.MULTILINE)
-    steps = {path: text for path, text in SOURCES.items() if path.parts[0] == "steps" or "recipes" in path.parts}
+    steps = {path: text for path, text in SOURCES.items() if re.search(r"\b(steps|recipes?)\b", str(path))}
     assert [str(path) for path, text in steps.items() if question.search(text)] == []
 
 

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.load_balancers.checks import with_checks
+from scaler.app.load_balancers.direct_api import connect
 from scaler.app.preflight import with_fence
 from scaler.drivers import lb
 from scaler.errors import GuardError
 from scaler.facts import balancer_host
 from scaler.gateways.ssh import on_each
-from scaler.maintenance.endpoint.masters import connect
 from scaler.model import backend_lines, edited_files
 from scaler.plan.endpoint import find_owner, redundant_endpoint_hint
 from scaler.plan.recipes import load_balancers

@@ -11,6 +11,7 @@ from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
 from scaler.app.control_plane.endpoint import resolve_names
 from scaler.app.leaving_hosts import is_silent
+from scaler.app.load_balancers.moves import left_out_hosts
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
@@ -23,7 +24,6 @@ from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import kubeconfig, lease
 from scaler.gateways.parallel import catch_error, run_each, timeout_error
 from scaler.gateways.timeouts import Exact, scaled
-from scaler.maintenance.endpoint.unfinished import left_out_hosts
 from scaler.model.etcd_list import EtcdList
 from scaler.model.state import MASTER_ROLES
 from scaler.model.status import (
@@ -205,7 +205,9 @@ def _combine(
         cni_etcd_list=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
         missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
-        not_moved=() if all(node.ready for node in nodes or ()) else left_out_hosts(cluster),
+        not_moved=()
+        if all(node.ready for node in nodes or ())
+        else left_out_hosts(cluster, history.runs(cluster.name)),
         runs=history.summaries(cluster.name),
         lock=lock.inspect(cluster.name),
         lease=None if system is None else lease.summary(system),

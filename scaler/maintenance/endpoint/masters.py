@@ -1,4 +1,4 @@
-"""Check the API servers for a new endpoint: which of them serve, and which need its name in their certificate."""
+"""Find the API servers that need the name of a new endpoint in their certificate."""
 
 from __future__ import annotations
 
@@ -6,12 +6,10 @@ from typing import TYPE_CHECKING
 
 from scaler.engine.journal import state_dir
 from scaler.errors import PreflightError, UnreachableError
-from scaler.gateways.parallel import run_each
 from scaler.install.certificates import signer_for, survey
 from scaler.maintenance.certs.planning import unusable_hosts
 from scaler.maintenance.endpoint.steps.certificates import has_name, served_certificate
 from scaler.model.endpoints import split_host_port
-from scaler.model.summaries import by_host
 from scaler.pki import bundles
 
 if TYPE_CHECKING:
@@ -22,24 +20,6 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.inventory import Host
     from scaler.plan.endpoint_change import EndpointChange
-
-
-_SECONDS = 5.0
-
-
-def connect(session: Session) -> dict[str, str]:
-    """Return the masters that are not ready, with the reason; use a ready one if the old endpoint does not answer."""
-    cluster = session.cluster
-    servers = {master.name: cluster.settings.endpoint_for(master, master=True) for master in cluster.masters}
-    results = run_each(servers, lambda name: session.kube.at(servers[name]).within(_SECONDS).why_not_ready())
-    away = {name: f"its API server is not ready: {why}" for name, why in results.items() if why}
-    if len(away) == len(servers):
-        reasons = by_host((name, f"{name}: {why}") for name, why in away.items())
-        raise UnreachableError("no master serves this machine:\n" + reasons, hint="find the cause: scaler status")
-    if not session.has_api:
-        session.server = next(server for name, server in servers.items() if name not in away)
-        session.begin_planning()
-    return away
 
 
 def without_name(session: Session, masters: Sequence[Host], change: EndpointChange) -> list[str]:

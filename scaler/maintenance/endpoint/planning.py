@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from scaler.app.load_balancers import direct_api
 from scaler.app.load_balancers.checks import with_checks
 from scaler.errors import GuardError, InputError, ScalerError
 from scaler.gateways.ssh import on_each
@@ -32,7 +33,7 @@ def prepare(
     """Read the cluster and return the plan; nothing is changed."""
     cluster = session.cluster
     wanted, hosts = target.choose(cluster, options)
-    away = masters.connect(session)
+    away = direct_api.connect(session)
     if wanted.on_masters and wanted.installs_balancers:
         wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in without(hosts, away))})
     earlier, change = unfinished.continued(cluster, wanted)
@@ -45,7 +46,8 @@ def prepare(
 
 def replan(session: Session, intended: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Return the plan for the rest of the ``intended`` move."""
-    change, away = change_in(intended), masters.connect(session)
+    change = change_in(intended)
+    away = direct_api.connect(session)
     _, change = unfinished.continued(session.cluster, change)
     if (present := session.cluster.settings.api_endpoint) not in {change.old, change.new}:
         raise InputError(f"that run began at {change.old}, and api_endpoint is {present} now", hint="scaler runs list")

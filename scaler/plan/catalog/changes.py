@@ -42,6 +42,10 @@ class ChangeEntry(NamedTuple):
     words: Mapping[str, str] = {}
     # For maintenance: what a host needs if the run is given up. A second text is for hosts of the control plane.
     abandon_advice: tuple[str, ...] = ()
+    # Its hosts get new certificates. That cannot wait, so stale backends of a load balancer only cause a warning.
+    renews_certificates: bool = False
+    # An interrupted run can leave the API down, and `runs resume` brings it back first.
+    recovers_api: bool = False
 
     @property
     def all_steps(self) -> set[str]:
@@ -280,11 +284,18 @@ HOST_CHANGES = {
             "dns_spread",
         },
         result="upgraded",
+        recovers_api=True,
         words={"nodes_drained": "drain", "etcd_snapshot": "take a snapshot of etcd"},
         abandon_advice=("it may be cordoned, or have components of two versions: run the upgrade again",),
     ),
     "recover-upgrade": ChangeEntry(
-        "in-place", replan=None, rollback_by=None, fields={"upgrade"}, steps={"upgrade_recovered"}, result="recovered"
+        "in-place",
+        replan=None,
+        rollback_by=None,
+        fields={"upgrade"},
+        steps={"upgrade_recovered"},
+        result="recovered",
+        recovers_api=True,
     ),
     "repair": ChangeEntry(
         "in-place",
@@ -310,6 +321,7 @@ HOST_CHANGES = {
             "previous_certs_deleted",
         },
         job_actions={"certs"},
+        renews_certificates=True,
         words={"etcd_snapshot": "Snapshot of etcd"},
         abandon_advice=("its services may still use their old certificates: scaler certs renew {host}",),
     ),

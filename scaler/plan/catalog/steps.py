@@ -20,6 +20,7 @@ Tag = Literal[
     "removes-from-inventory",
     "cordons-for-maintenance",
     "drains",
+    "reboots",
     "upgrades-node",
     "recovers-upgrade",
     "resets",
@@ -382,7 +383,9 @@ STEPS = {
     ),
     "command_run": StepEntry("maintenance.reboot.steps.hosts:RUN_COMMAND", "Reboot", "run the command"),
     "reboot_requested": StepEntry("maintenance.reboot.steps.hosts:REQUEST_REBOOT", "Reboot", "reboot"),
-    "hosts_booted": StepEntry("maintenance.reboot.steps.hosts:WAIT_FOR_BOOT", "Reboot", "wait for a new boot ID"),
+    "hosts_booted": StepEntry(
+        "maintenance.reboot.steps.hosts:WAIT_FOR_BOOT", "Reboot", "wait for a new boot ID", {"reboots"}
+    ),
     "hosts_in_service": StepEntry(
         "maintenance.reboot.steps.service:PUT_IN_SERVICE",
         "Reboot",

@@ -49,7 +49,10 @@ def sources(pattern: str = "") -> Iterator[tuple[str, str]]:
 
 
 def test_the_catalog_has_each_step_that_is_implemented() -> None:
-    names = (name.removesuffix(".py").replace("/", ".") for name, _ in sources("(cloud/)?steps/(?!.*__init__)"))
+    names = (
+        name.removesuffix(".py").replace("/", ".")
+        for name, _ in sources(r"(cloud/|maintenance/\w+/)?steps\b(?!.*__init__)")
+    )
     values = [value for name in names for value in vars(importlib.import_module(f"scaler.{name}")).values()]
     implemented = {
         id(value): value.title for value in values if hasattr(type(value), "apply") and hasattr(value, "title")

@@ -1,0 +1,98 @@
+"""Protect other changes from an incomplete move of the endpoint, whose load balancers the inventory still lacks."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.engine import history
+from scaler.errors import GuardError
+from scaler.gateways.ssh import Ssh, https, on_each
+from scaler.plan.plan import Plan
+from scaler.steps.base import StepContext, without
+from scaler.steps.load_balancers.backends import ca_of, read_backends
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from scaler.model.inventory import Cluster, Host
+
+
+def is_affected(plan: Plan) -> bool:
+    """Return whether ``plan`` uses the load balancers, and is not itself a move of the endpoint."""
+    if plan.new_endpoint or plan.without_api:
+        return False
+    balancer_steps = plan.batches(
+        "sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer", "resets-balancer"
+    )
+    return bool(balancer_steps)
+
+
+def must_allow(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
+    """Refuse a plan that would miss the load balancers of an unfinished move, or add a master that a move left out.
+
+    The hosts in ``checked`` were checked for an earlier plan of this command.
+    """
+    # A lost host may be the reason why the move cannot finish.
+    if not context.plan.dead:
+        _must_have_no_unfinished_move(context.cluster)
+    if context.cluster.loadbalancers:
+        _must_have_name_in_certificates(context, ssh, checked)
+
+
+def unfinished_error(known: history.History, run: history.Run, endpoint: str) -> GuardError:
+    """Return the refusal of a change while ``run`` has not finished its move to ``endpoint``."""
+    return GuardError(f"run {run.name} has not finished the move to {endpoint}", hint=known.next_step(run))
+
+
+def left_out_hosts(cluster: Cluster, runs: Sequence[history.Run]) -> tuple[str, ...]:
+    """Return the hosts that the last finished move among ``runs`` has left out; they may use a former endpoint."""
+    if cluster.settings.balancer_on_each_node:
+        return ()
+    for run in reversed(runs):
+        if run.status == "done" and isinstance(run.plan, Plan) and run.plan.new_endpoint and not run.plan.rolls_back:
+            return run.plan.hosts_on_former_endpoint
+    return ()
+
+
+def _must_have_no_unfinished_move(cluster: Cluster) -> None:
+    """Raise GuardError if a run has begun to replace the cluster's API endpoint, and has not finished."""
+    known = history.History(history.runs(cluster.name))
+    for run in reversed(known.unfinished()):
+        if isinstance(run.plan, Plan) and run.plan.replaces_endpoint:
+            raise unfinished_error(known, run, run.plan.new_endpoint)
+
+
+def _must_have_name_in_certificates(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
+    """Raise GuardError if a master would become a backend although its certificate lacks the endpoint's name."""
+    settings = context.cluster.settings
+    leaving = [host.name for host in context.plan.leaving]
+    masters = without(context.masters, {*checked, *leaving})
+    lacks_name = on_each(masters, partial(_lacks_endpoint_name, context, ssh))
+    for master in masters:
+        # The result is an error if the master cannot be reached.
+        if lacks_name[master.name] is True and not _is_backend(context, master):
+            raise GuardError(
+                f"{master.name} cannot be a backend: the certificate of its API server lacks {settings.api_host}",
+                hint=f"add the name first: scaler set-endpoint --address {settings.api_endpoint}",
+            )
+
+
+def _lacks_endpoint_name(context: StepContext, ssh: Ssh, master: Host) -> bool:
+    """Return whether the API server of ``master`` passes TLS verification by its address, but not as the endpoint."""
+    settings = context.cluster.settings
+    by_address = https.Request(address=master.address, port=settings.api_server_port, ca=ca_of(context))
+    by_name = by_address.model_copy(update={"name": settings.api_host})
+    address_response, name_response = https.send(ssh, master, [by_address, by_name])
+    return bool(address_response.status) and not name_response.status
+
+
+def _is_backend(context: StepContext, master: Host) -> bool:
+    """Return whether each host of the group loadbalancers that answers has ``master`` as a backend."""
+    balancers = {host.name for host in context.cluster.loadbalancers}
+    skipped_hosts = context.cluster.hosts().keys() - balancers
+    for backends in read_backends(context, skipped_hosts).values():
+        addresses = {backend.address for backend in backends}
+        if master.address not in addresses:
+            return False
+    return True
