@@ -5,18 +5,20 @@ Texts are bytes decoded as Latin-1, so that a file in any encoding keeps its exa
 
 from __future__ import annotations
 
+import posixpath
 import re
 from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
 
 import yaml
 from pydantic import AfterValidator, Field
 
+from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.model import backend_lines
 from scaler.model.base import Value
 from scaler.model.state import Taint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
 PLACEHOLDER = re.compile(r"\{\{ *scaler\.(\w+) *\}\}")
 # A line with these is written once for every other node.
@@ -175,8 +177,23 @@ class WorkerModel(Value):
     @property
     def leftovers(self) -> list[str]:
         """The files that the units would read, although they are not in the model."""
-        optional = {path for text in self.texts.values() for path in re.findall(r"(?m)^EnvironmentFile=-(/\S+)", text)}
+        optional: set[str] = set()
+        for text in self.texts.values():
+            values = parse_unit(text).values("EnvironmentFile")
+            optional.update(value.removeprefix("-") for value in values if value.startswith("-/"))
         return [self.kubelet.kubeconfig, *sorted(optional - {*self.files, *self.ignored})]
+
+    @property
+    def node_names(self) -> set[str]:
+        """The names that the model knows as names of present or former nodes."""
+        return {*self.nodes, *self.verified, self.reference}
+
+    def parsed_unit(self, name: str) -> ParsedUnit:
+        """Return the unit ``name`` with its drop-ins."""
+        paths = [path for path in self.texts if path.endswith(f"/{name}")]
+        drop_ins = [path for path in self.texts if f"/{name}.d/" in path]
+        paths += sorted(drop_ins, key=posixpath.basename)
+        return parse_unit(*(self.texts[path] for path in paths))
 
     def with_nodes(self, names: Iterable[str]) -> WorkerModel:
         """Return the model that also knows ``names`` as those of nodes, as far as ``hosts`` has them."""
@@ -185,24 +202,30 @@ class WorkerModel(Value):
 
     def with_masters(self, masters: Mapping[str, str]) -> WorkerModel:
         """Return the model whose local load balancer has ``masters``, which are addresses by name."""
-        texts = {
-            path: backend_lines.with_backends(text, {**{h: h for h in backend_lines.hosts(text)}, **masters}, masters)
-            for path, text in self.texts.items()
-        }
+        texts = {}
+        for path, text in self.texts.items():
+            # Each present backend counts as a master, so it is removed unless ``masters`` has it.
+            present = {host: host for host in backend_lines.hosts(text)}
+            texts[path] = backend_lines.with_backends(text, {**present, **masters}, masters)
         return self.model_copy(update={"texts": texts})
 
     def rendered(self, values: NodeValues, routes: Mapping[str, str]) -> dict[str, str]:
         """Return the files of a node by their paths in the model; ``routes`` are pod CIDRs by their node's address."""
-        peers = [peer_values(*each) for each in routes.items() if each[0] not in {values.node_ip, values.node_ip6}]
-        return {
-            path: "\n".join(
-                fill_placeholders(line, values._asdict() | peer)
-                for line in text.split("\n")
-                for peer in (peers if is_for_peers(line) else [{}])
-                if not peer or is_for_peers(line, peer)
-            )
-            for path, text in self.texts.items()
-        }
+        own_addresses = {values.node_ip, values.node_ip6}
+        peers = [peer_values(address, cidr) for address, cidr in routes.items() if address not in own_addresses]
+        return {path: _render(text, values, peers) for path, text in self.texts.items()}
+
+
+def _render(text: str, values: NodeValues, peers: Sequence[dict[str, str]]) -> str:
+    """Fill the placeholders of a file. A line for peers is repeated for each peer of its address family."""
+    lines = []
+    for line in text.split("\n"):
+        if is_for_peers(line):
+            same_family = [peer for peer in peers if is_for_peers(line, peer)]
+            lines += [fill_placeholders(line, values._asdict() | peer) for peer in same_family]
+        else:
+            lines.append(values.fill(line))
+    return "\n".join(lines)
 
 
 def placeholder(field: str) -> str:

@@ -17,6 +17,8 @@ from scaler.model.state import ClusterState
 from scaler.model.summaries import by_host
 from scaler.model.worker_model import WorkerModel
 
+# The hint of an error whose lines each have their own remedy.
+NEXT_STEP = "fix the listed problems, then repeat the command; nothing was changed"
 _OFFER = "scaler fixes this with --prepare or prepare_hosts: true"
 
 

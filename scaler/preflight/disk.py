@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shlex
-from itertools import chain, islice
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
@@ -41,47 +40,62 @@ _DATA = "/var/lib/etcd"
 
 def paths(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
     """Return the directories to measure."""
-    measured = [cluster.settings.bin_dir, "/etc", *_of_nodes(cluster, model), _DATA]
-    return list(dict.fromkeys([*measured, *_with_programs(cluster, host, model)]))
+    measured = [cluster.settings.bin_dir, "/etc", *_node_directories(cluster, model), _DATA]
+    return list(dict.fromkeys([*measured, *_program_directories(cluster, host, model)]))
 
 
-def _with_programs(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
+def _program_directories(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
     """Return the other directories from which a node runs programs; only noexec is checked there."""
     programs = model.programs if model else ()
     directories = [cni_plugins.directory_of(cluster, host), *(str(PurePosixPath(path).parent) for path in programs)]
     return [each for each in directories if each != cluster.settings.bin_dir]
 
 
-def _of_nodes(cluster: Cluster, model: WorkerModel | None) -> dict[str, str]:
+def _node_directories(cluster: Cluster, model: WorkerModel | None) -> dict[str, str]:
     """Return the directories of kubelet and runtime, with the kubelet's names for their file systems."""
+    kubelet_root = model.kubelet.root_dir if model else "/var/lib/kubelet"
+    return {kubelet_root: "nodefs", _runtime_root(cluster, model): "imagefs"}
+
+
+def _runtime_root(cluster: Cluster, model: WorkerModel | None) -> str:
+    """Return the directory in which Docker or containerd keeps its images."""
+    if docker := docker_of(model, cluster.settings.kubernetes_version):
+        return docker.data_root
     config = model.texts.get("/etc/containerd/config.toml", "") if model else ""
     root = re.search(r"(?m)^root *= *[\"'](/[^\"']+)", config)
-    docker = docker_of(model, cluster.settings.kubernetes_version)
-    return {
-        model.kubelet.root_dir if model else "/var/lib/kubelet": "nodefs",
-        docker.data_root if docker else root[1] if root else "/var/lib/containerd": "imagefs",
-    }
+    return root[1] if root else "/var/lib/containerd"
 
 
 def _check(subject: NewHost) -> Iterator[Violation]:
-    of_nodes = _of_nodes(subject.cluster, subject.model)
-    idle = {_DATA} if not subject.has_member else set(of_nodes) if subject.becomes == "etcd" else set()
-    with_programs = _with_programs(subject.cluster, subject.host, subject.model)
-    yield from _noexec(subject, of_nodes, with_programs)
+    """Yield the mounts with noexec, and the first violation of each directory that the host will fill."""
+    node_directories = _node_directories(subject.cluster, subject.model)
+    program_directories = _program_directories(subject.cluster, subject.host, subject.model)
+    yield from _noexec(subject, node_directories, program_directories)
+
+    skipped = set(program_directories)
+    if not subject.has_member:
+        skipped.add(_DATA)
+    if subject.becomes == "etcd":
+        skipped.update(node_directories)
     for space in subject.facts.spaces:
-        if space.path not in {*idle, *with_programs}:
-            name = of_nodes.get(space.path, "")
-            yield from islice(
-                chain(_free_space(space, name), _access(subject, space, name), _eviction(subject, space, name)), 1
-            )
+        if space.path in skipped:
+            continue
+        file_system = node_directories.get(space.path, "")
+        violations = [
+            *_free_space(space, file_system),
+            *_access(subject, space, file_system),
+            *_eviction(subject, space, file_system),
+        ]
+        if violations:
+            yield violations[0]
 
 
-def _noexec(subject: NewHost, of_nodes: dict[str, str], with_programs: list[str]) -> Iterator[Violation]:
+def _noexec(subject: NewHost, node_directories: dict[str, str], program_directories: list[str]) -> Iterator[Violation]:
     """Yield one violation for each file system from which programs or containers could not start."""
     effects = {subject.cluster.settings.bin_dir: "no component could start"}
-    volumes = {path for path, name in of_nodes.items() if name == "nodefs"}
+    volumes = {path for path, name in node_directories.items() if name == "nodefs"}
     if subject.is_node:
-        effects |= dict.fromkeys([*(of_nodes.keys() - volumes), *with_programs], "no pod could start")
+        effects |= dict.fromkeys([*(node_directories.keys() - volumes), *program_directories], "no pod could start")
         effects |= dict.fromkeys(volumes, "pods could not run programs from their volumes")
     mounts: dict[str, str] = {}
     for space in sorted(subject.facts.spaces, key=lambda space: space.path in volumes):

@@ -6,6 +6,7 @@ import re
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
+from scaler.host.unit_files import parse_unit
 from scaler.model import versions
 from scaler.model.preparation import Preparation
 from scaler.preflight import Check, NewHost, Violation, resolv_conf
@@ -20,7 +21,7 @@ CONTROLLERS = {1: {"cpu", "cpuacct", "cpuset", "memory", "devices", "freezer"}, 
 HOST_MODULES = ["overlay", "br_netfilter", "nf_conntrack"]
 
 _LISTED = re.compile(r"(?m)^[ \t]*([\w-]+)")
-_MODPROBE = re.compile(r"(?m)^ExecStart(?:Pre)?=\S*modprobe (.*)")
+_MODPROBE = re.compile(r"\S*modprobe (.*)")
 _SWAP_OFF = Preparation(swap_off=True)
 _BOOT = "boot it with systemd.unified_cgroup_hierarchy=1"
 _OWN_SYSCTLS = "/etc/sysctl.d/90-kubernetes.conf"
@@ -66,14 +67,20 @@ def _not_loaded(subject: NewHost, module: str, effect: str) -> Iterator[Violatio
         yield Violation(effect, by_hand if subject.model else f"add {module} to host_modules, or run there: {by_hand}")
 
 
+def _modules_in(texts: dict[str, str]) -> Iterator[str]:
+    """Yield the modules that the files ``texts`` load: as a list of modules, or as a unit that runs modprobe."""
+    for path, text in texts.items():
+        if path.startswith("/etc/modules"):
+            yield from _LISTED.findall(text)
+        for command in parse_unit(text).values("ExecStartPre", "ExecStart"):
+            if modprobe := _MODPROBE.match(command):
+                yield from modprobe[1].split()
+
+
 def _loaded_at_join(subject: NewHost) -> set[str]:
     """Return the modules that the host's new files load: host_modules, or the lists and units of the worker model."""
     if subject.model:
-        patterns = (
-            (_LISTED if path.startswith("/etc/modules") else _MODPROBE, text)
-            for path, text in subject.model.texts.items()
-        )
-        names = [name for pattern, text in patterns for line in pattern.findall(text) for name in line.split()]
+        names = list(_modules_in(subject.model.texts))
     else:
         given = subject.cluster.variables_of(subject.host).get("host_modules")
         names = given if isinstance(given, list) else HOST_MODULES

@@ -102,10 +102,17 @@ def _proxy(settings: Settings, host: Host) -> dict[str, str]:
     )
 
 
+def _environment_text(model: WorkerModel, name: str) -> str:
+    """Return the variables of a unit as NAME=VALUE, followed by its command, which may set more of them."""
+    unit = model.parsed_unit(name)
+    assignments = [f"{variable}={value.text}" for variable, value in unit.environment(model.texts.get).items()]
+    return "\n".join([*assignments, *unit.values("ExecStart")])
+
+
 def _services(cluster: Cluster, host: Host, becomes: str, model: WorkerModel | None) -> dict[str, str]:
     """Return the units that the host gets, each with the lines in which it sets exceptions from a proxy."""
     if model:
-        texts = {unit: "\n".join(text for path, text in model.texts.items() if unit in path) for unit in model.units}
+        texts = {unit: _environment_text(model, unit) for unit in model.units}
     else:
         master = (*_NODE, *_CONTROL_PLANE, *(["etcd"] if cluster.own_etcd else []))
         texts = {f"{name}.service": "" for name in {"workers": _NODE, "masters": master, "etcd": ("etcd",)}[becomes]}

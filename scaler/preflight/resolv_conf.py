@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from scaler.host.unit_files import parse_unit
 from scaler.model.endpoints import is_loopback
 from scaler.preflight import Check, NewHost, Violation
 
@@ -41,10 +42,17 @@ def required_file(cluster: Cluster, host: Host, model: WorkerModel | None) -> st
     """Return the file that the host must have; empty if the kubelet reads none, or if the join creates it."""
     configured = _configured_file(cluster, host, model)
     path = DEFAULT if configured is None else configured
-    texts = "\n".join(model.texts.values()) if model else ""
-    created = model and (path in model.files or re.search(rf"(?m)^ExecStartPre=(.*\\\n)*.*{re.escape(path)}", texts))
+    created = model is not None and _creates(model, path)
     # A path with a variable is known only on the host.
     return path if re.fullmatch(r"/[^${]+", path) and not created else ""
+
+
+def _creates(model: WorkerModel, path: str) -> bool:
+    """Return whether the model has the file ``path``, or a unit that names it in ExecStartPre."""
+    for text in model.texts.values():
+        if any(path in command for command in parse_unit(text).values("ExecStartPre")):
+            return True
+    return path in model.files
 
 
 def files_to_read(cluster: Cluster, hosts: Sequence[Host], model: WorkerModel | None) -> list[str]:

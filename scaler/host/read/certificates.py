@@ -27,7 +27,8 @@ from scaler.host.common import (
     small_file,
     sockets,
 )
-from scaler.host.read.components import CERT_DIR, ENVIRONMENT, unit_files, unit_that_starts
+from scaler.host.read.components import CERT_DIR, unit_files, unit_that_starts
+from scaler.host.unit_files import expand_variables, parse_unit
 
 SERVICES = (*COMPONENTS, "pod-routes", "flanneld")
 SERVERS = ("etcd", "kube-apiserver", "kubelet")
@@ -140,10 +141,12 @@ def find_files(paths: Dict[str, List[str]], max_depth: int = MAX_DEPTH) -> Json:
 
 def unit_text(files: List[Dict[str, str]]) -> str:
     """Return the text of a unit and its environment files, with each ${NAME} expanded."""
-    text = "\n".join(file["text"] for file in files)
-    text = "\n".join([text, *map(text_of, ENVIRONMENT.findall(text))])
-    variables = dict(re.findall(r"(?m)^(?:Environment=[\"']?)?(\w+)=[\"']?([^\s\"']*)", text))
-    return re.sub(r"\$\{(\w+)\}", lambda found: variables.get(found.group(1), ""), text)
+    texts = [file["text"] for file in files]
+    unit = parse_unit(*texts)
+    environment_files = {path: text_of(path) for path in unit.environment_files()}
+    # The empty line keeps a file's last line from continuing in the next file.
+    text = "\n\n".join([*texts, *environment_files.values()])
+    return expand_variables(text, unit.environment(environment_files.get))
 
 
 def unit_state(unit: str) -> Tuple[bool, Optional[Process]]:
@@ -251,7 +254,7 @@ def read_services(etcd_client: Optional[List[str]]) -> Tuple[Json, Dict[str, Lis
         argv = process.argv if process else []
         variables = process.environment().items() if process else ()
         text = "\n".join([installed, *argv, *(value for key, value in variables if key.startswith("ETCD_"))])
-        directory = link(process.path + "/cwd") if process else last(re.findall(r"WorkingDirectory=-?(/\S*)", text))
+        directory = link(process.path + "/cwd") if process else parse_unit(installed).working_directory()
         # An argument may be a path with spaces.
         whole = [word.rpartition("=")[2] for word in argv]
         paths[name] = referenced_paths(text, directory or "/") + [path for path in whole if path.startswith("/")]

@@ -23,6 +23,7 @@ from scaler.host.common import (
     processes,
     small_text,
 )
+from scaler.host.unit_files import parse_unit, shell_command
 
 # The directories in which systemd searches for units, highest precedence first.
 PLACES = (
@@ -42,7 +43,6 @@ PLACES = (
 )
 CONFIG = re.compile(r"--config(?:-file)?[= ]\s*[\"']?(/[^\s\"'\\]+)")
 KUBECONFIG = re.compile(r"(?:^\s*|\s--)kubeconfig[=: ]\s*[\"']?(/[^\s\"'\\]+)", re.MULTILINE)
-ENVIRONMENT = re.compile(r"^\s*EnvironmentFile\s*=\s*-?(/\S+)", re.MULTILINE)
 CERT_DIR = re.compile(r"--cert-dir[= ]\s*[\"']?(/[^\s\"'\\]+)")
 VERSION = re.compile(r"\bv?(\d+\.\d+\.\d+[^\s,]*)")
 SERVING = re.compile(r"(?:tlsCertFile\"?:|--tls-cert-file[= ])\s*[\"']?(/[^\s\"'\\]+)")
@@ -68,10 +68,20 @@ def unit_files(name: str) -> List[Dict[str, str]]:
 
 def unit_that_starts(component: str) -> str:
     """Return the unit whose ExecStart runs ``component``, whatever the unit's name; empty if there is none."""
-    shell = r"(?:\S*sh -c [\"']?(?:exec )?)?"
-    command = re.compile(r"^ExecStart=[-@:+!]*%s(?:/\S*/)?%s(?:[\s\"']|$)" % (shell, component), re.MULTILINE)
-    paths = [path for place in PLACES for path in sorted(glob.glob(os.path.join(place, "*.service")))]
-    return next((os.path.basename(path) for path in paths if command.search(small_text(path))), "")
+    for place in PLACES:
+        for path in sorted(glob.glob(os.path.join(place, "*.service"))):
+            text = small_text(path)
+            # A host has hundreds of units, so only likely ones are parsed.
+            if component in text and program_name(text) == component:
+                return os.path.basename(path)
+    return ""
+
+
+def program_name(unit_text: str) -> str:
+    """Return the name of the program that a unit starts, directly or with ``sh -c``."""
+    argv = [word.text for word in parse_unit(unit_text).command({})]
+    argv = shell_command(argv) or argv
+    return os.path.basename(argv[0]) if argv else ""
 
 
 def api_server(text: str) -> Optional[Json]:
@@ -110,7 +120,8 @@ def is_same_file(path: str, other: str) -> bool:
 def describe(component: str, files: List[Dict[str, str]], running: Optional[Process]) -> Json:
     """Return a component's files, command line and versions, from its unit's ``files`` and its running process."""
     texts = "\n".join(file["text"] for file in files)
-    environment = {path: small_text(path) for path in ENVIRONMENT.findall(texts)}
+    unit = parse_unit(*(file["text"] for file in files))
+    environment = {path: small_text(path) for path in unit.environment_files()}
     argv, process = (running.argv, running.path + "/exe") if running else ([], "")
     text = "\n".join([texts, *environment.values(), " ".join(argv) + " "])
     paths = set(CONFIG.findall(text))
@@ -119,6 +130,9 @@ def describe(component: str, files: List[Dict[str, str]], running: Optional[Proc
     binaries = re.findall(r"(/[\w./-]*/%s)(?=[\s\"']|$)" % component, texts, re.MULTILINE)
     binary = last([path for path in binaries if not os.path.isdir(path)])
     installed = version(binary or process)
+    running_version = installed if process else ""
+    if process and binary and not is_same_file(binary, process):
+        running_version = version(process)
     configs = {path: small_text(path) for path in sorted(paths) if os.path.isfile(path)}
     node_settings = "\n".join([*configs.values(), text]) if component in ("kubelet", "kube-proxy") else ""
     return {
@@ -130,11 +144,7 @@ def describe(component: str, files: List[Dict[str, str]], running: Optional[Proc
         "certificates": certificates(node_settings),
         "argv": argv,
         "version": installed,
-        "running": ""
-        if not process
-        else installed
-        if not binary or is_same_file(binary, process)
-        else version(process),
+        "running": running_version,
     }
 
 

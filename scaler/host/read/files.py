@@ -31,6 +31,7 @@ from scaler.host.common import (
     processes,
     read_bytes,
 )
+from scaler.host.unit_files import parse_unit
 
 # Programs have hundreds of megabytes; they are read while the search continues.
 _HASHING = ThreadPoolExecutor(4)
@@ -160,9 +161,11 @@ def properties(unit: str) -> Dict[str, str]:
 def enabled_services() -> Iterator[Tuple[str, str]]:
     """Yield the name of each enabled service, with the text of its unit and of the scripts in its ExecStart."""
     for unit in sorted(glob.glob(ENABLED)):
-        text = uncommented(text_of(unit))
-        named = map(text_of, PATH.findall(" ".join(re.findall(r"(?m)^ExecStart=.*", text))))
-        yield os.path.basename(unit), uncommented("\n".join([text, *(each for each in named if "\0" not in each)]))
+        text = text_of(unit)
+        paths = PATH.findall(" ".join(parse_unit(text).values("ExecStart")))
+        contents = [text_of(path) for path in paths if not RUNTIME_FILE.search(path)]
+        scripts = [content for content in contents if "\0" not in content]
+        yield os.path.basename(unit), uncommented("\n".join([text, *scripts]))
 
 
 def owners(paths: List[str]) -> Iterator[Tuple[str, str]]:

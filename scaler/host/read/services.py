@@ -10,7 +10,6 @@ import ipaddress
 import json
 import os
 import re
-import shlex
 import ssl
 import subprocess
 import urllib.error
@@ -27,6 +26,7 @@ from scaler.host.common import (
     tls_context,
 )
 from scaler.host.timeouts import scaled
+from scaler.host.unit_files import Excerpt, parse_environment_file, parse_unit, parse_unit_files
 
 PLACES = ("/lib/systemd", "/usr/lib/systemd", "/usr/local/lib/systemd", "/run/systemd", "/etc/systemd")
 MANIFESTS = (
@@ -43,10 +43,6 @@ def text(path: str) -> str:
     return read_text(path).replace("\r\n", "\n")
 
 
-def settings(content: str) -> List[Tuple[str, str]]:
-    return re.findall(r"(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(.*?)[ \t\r]*$", content.replace("\\\n", " "))
-
-
 def drop_ins(*directories: str) -> List[str]:
     """Return the *.conf files of the drop-in ``directories``, sorted by name as systemd reads them.
 
@@ -56,43 +52,43 @@ def drop_ins(*directories: str) -> List[str]:
     return [path for _, path in sorted({os.path.basename(path): path for path in paths}.items())]
 
 
-def assignments(words: str, source: str) -> Variables:
-    try:
-        return {word.partition("=")[0]: (word.partition("=")[2], source) for word in shlex.split(words, comments=True)}
-    except ValueError:
-        return {}
+def with_sources(variables: Dict[str, Excerpt]) -> Variables:
+    return {name: (value.text, value.path) for name, value in variables.items()}
 
 
 def environment(files: Iterable[Tuple[str, str]], inherited: Variables) -> Variables:
     """Return the value and the source of each variable that files (path and text) give a service."""
-    found, from_files = dict(inherited), {}
-    for path, content in files:
-        for key, value in settings(content):
-            if key in ("Environment", "DefaultEnvironment"):
-                found.update(assignments(value, path))
-            elif key == "EnvironmentFile":
-                from_files.update(assignments(text(value.lstrip("-")), value.lstrip("-")))
-    return dict(found, **from_files)
+    variables = parse_unit_files(files).environment(text)
+    return {**inherited, **with_sources(variables)}
 
 
 def default_environment() -> Variables:
-    files = [(path, text(path)) for path in ("/etc/systemd/system.conf", *drop_ins("system.conf.d"))]
+    """Return the variables that systemd gives all services, now or after a reboot."""
     # systemd quotes values as $'...'.
-    now = output("systemctl", "show-environment").replace("=$'", "='")
-    return environment(files, assignments(now, "systemctl set-environment"))
+    shown = output("systemctl", "show-environment").replace("=$'", "='")
+    variables = parse_environment_file(shown, "systemctl set-environment")
+    files = [(path, text(path)) for path in ("/etc/systemd/system.conf", *drop_ins("system.conf.d"))]
+    variables.update(parse_unit_files(files).variables("DefaultEnvironment"))
+    return with_sources(variables)
 
 
 def drop_in(path: str) -> Json:
     """Return the keys that a drop-in sets, and the files and services that it needs but the host lacks."""
-    pairs, missing = settings(text(path)), []
-    for key, value in pairs:
-        first = (value.split() or [""])[0]
-        if key in ("EnvironmentFile", "ExecStartPre", "ConditionPathExists") and re.match(r"/[^%*]*$", first):
-            missing += [] if os.path.exists(first) else [first]
-        elif key in ("Requires", "BindsTo", "Requisite"):
-            services = re.findall(r"(?<!\S)[\w.-]+\.service", value)
-            missing += [name for name in services if not any(glob.glob("%s/*/%s" % (p, name)) for p in PLACES)]
-    return {"path": path, "keys": sorted({key for key, _ in pairs}), "missing": missing}
+    unit = parse_unit(text(path))
+    required = unit.words("Requires", "BindsTo", "Requisite")
+    services = [name for name in required if re.fullmatch(r"[\w.-]+\.service", name)]
+    missing = [name for name in services if not is_installed(name)]
+    for value in unit.values("EnvironmentFile", "ExecStartPre", "ConditionPathExists"):
+        # A path with a prefix like "-" is optional, and one with % or * is known only to systemd.
+        needed = re.match(r"/[^%*\s]*(?!\S)", value)
+        if needed and not os.path.exists(needed.group()):
+            missing.append(needed.group())
+    keys = {directive.key for directive in unit.directives}
+    return {"path": path, "keys": sorted(keys), "missing": missing}
+
+
+def is_installed(unit: str) -> bool:
+    return any(glob.glob("%s/*/%s" % (place, unit)) for place in PLACES)
 
 
 def is_exempt(host: str, port: Optional[int], no_proxy: str) -> bool:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
 from scaler.gateways.ssh.addresses import ipv6_addresses, node_ip6
+from scaler.host.unit_files import parse_unit
 from scaler.install.reference.component_files import find
 from scaler.model.endpoints import join_host_port
 from scaler.model.names import is_address
@@ -191,15 +192,14 @@ def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:
 def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
     setup = part.setup
     yield from (f"no {name} runs as {name}.service" for name in components if f"{name}.service" not in setup.units)
-    yield from (
-        f"{path} sets a User= other than root"
-        for path in setup.files
-        if re.search(r"(?m)^User=(?!root\b)\w", setup.text(path))
-    )
+    for path in setup.files:
+        if set(parse_unit(setup.text(path)).words("User")) - {"root"}:
+            yield f"{path} sets a User= other than root"
     if not all(part.tls.values()):
         yield "etcd is used without TLS"
     if not part.is_etcd:
-        yield from ["its API server does not listen on port 6443"] * (part.setting("secure-port") not in {"", "6443"})
+        if part.setting("secure-port") not in {"", "6443"}:
+            yield "its API server does not listen on port 6443"
         return
     for flag, port in (("initial-advertise-peer-urls", 2380), ("advertise-client-urls", 2379)):
         if part.setting(flag).split(",")[0] != (url := f"https://{join_host_port(part.host.address, port)}"):

@@ -10,6 +10,7 @@ from scaler.errors import PreflightError, StepError
 from scaler.facts import permissions, running
 from scaler.facts.components import collect
 from scaler.facts.components.read import of_unit
+from scaler.facts.components.unit_files import resolve_command
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local import text
 from scaler.gateways.ssh import on_each
@@ -242,6 +243,8 @@ class ReferenceMasters(MasterInstaller):
 def _must_match_unit_files(ssh: Ssh, host: Host) -> None:
     for unit in collect.inspect(ssh, host).units:
         if unit.component not in {master.ETCD, *master.CONTROL_PLANE} or not unit.argv:
+            continue
+        if resolve_command(unit.files, unit.environment).depends_on_shell:
             continue
         both = (
             of_unit(unit.component, files, environment=unit.environment, configs={}, argv=unit.argv)

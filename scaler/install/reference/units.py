@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 def users(model: WorkerModel) -> list[str]:
     """Return the users that the units name, except root."""
-    return _accounts(model, "User|SocketUser")
+    return _accounts(model, "User", "SocketUser")
 
 
 def groups(model: WorkerModel) -> list[str]:
     """Return the groups that the units name, except root."""
-    return _accounts(model, "Group|SocketGroup|SupplementaryGroups")
+    return _accounts(model, "Group", "SocketGroup", "SupplementaryGroups")
 
 
 def known_owner(model: WorkerModel, owner: str) -> str:
@@ -29,22 +29,18 @@ def known_owner(model: WorkerModel, owner: str) -> str:
 
 def without_install(model: WorkerModel) -> dict[str, str]:
     """Return the file of each unit that ``systemctl enable`` would not start at boot."""
-    return {
-        unit: path
-        for path in model.texts
-        if (unit := PurePosixPath(path).name) in model.units and not _values(model, unit, "WantedBy|RequiredBy")
-    }
+    paths = {}
+    for path in model.texts:
+        unit = PurePosixPath(path).name
+        if unit in model.units and not model.parsed_unit(unit).values("WantedBy", "RequiredBy"):
+            paths[unit] = path
+    return paths
 
 
-def _accounts(model: WorkerModel, keys: str) -> list[str]:
-    static = (
-        unit for unit in model.units if {"yes", "true", "on", "1"}.isdisjoint(_values(model, unit, "DynamicUser"))
-    )
-    names = {name for unit in static for name in _values(model, unit, keys)} - {"root"}
-    return sorted(filter(re.compile(r"[A-Za-z_][\w-]*").fullmatch, names))
-
-
-def _values(model: WorkerModel, unit: str, keys: str) -> list[str]:
-    """Return the words of the settings ``keys`` in a unit and its drop-ins."""
-    text = "\n".join(text for path, text in model.texts.items() if path.endswith(f"/{unit}") or f"/{unit}.d/" in path)
-    return " ".join(re.findall(rf"(?m)^[ \t]*(?:{keys})[ \t]*=(.*)", text)).split()
+def _accounts(model: WorkerModel, *keys: str) -> list[str]:
+    """Return the names in the directives ``keys``, except root, numbers, and accounts that systemd creates itself."""
+    names: set[str] = set()
+    for unit in map(model.parsed_unit, model.units):
+        if unit.value("DynamicUser") not in {"yes", "true", "on", "1"}:
+            names.update(unit.words(*keys))
+    return sorted(name for name in names - {"root"} if re.fullmatch(r"[A-Za-z_][\w-]*", name))
