@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app import new_hosts
 from scaler.app.workers import add, failed_joins, remove
 from scaler.app.workers.candidates import excluded_after, next_spares, with_replacements
 from scaler.app.workers.scale import find_pool
@@ -55,7 +56,7 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
     name = old.name if old else request.old
     state = kube.inspect(session.kube)
     begun = _begun(session, state).get(name)
-    named = add.choose(cluster, [request.new])[0] if request.new else begun
+    named = new_hosts.choose(cluster, [request.new])[0] if request.new else begun
     if named and named.name == name:
         raise InputError(f"{name} cannot replace itself", hint=f"to reboot it: scaler reboot {name}")
     if named and named != begun and named in cluster.workers and state.node(named.name):

@@ -11,6 +11,7 @@ from scaler.app.workers import add as add_node
 from scaler.app.workers import failed_joins, next_spare
 from scaler.app.workers import remove as remove_node
 from scaler.app.workers.candidates import excluded_after, next_spares
+from scaler.app.workers.examination import Examination, examine
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
@@ -129,7 +130,7 @@ def _examine_standby(
     pool: str | None,
     progress: Callable[[str], None],
     failed: Iterable[tuple[str, str]] = (),
-) -> tuple[list[StandbyCandidate], add_node.Examination]:
+) -> tuple[list[StandbyCandidate], Examination]:
     """Run preflight in parallel on the hosts of ``pool`` on standby, and on its workers without a Node.
 
     Returns the hosts with their results, and all findings.
@@ -138,7 +139,7 @@ def _examine_standby(
     unfinished = [host for host in cluster.working(pool) if state.node(host.name) is None]
     hosts = [*unfinished, *cluster.waiting(pool)]
     refusals = dict([*_contradicting(cluster, state, hosts), *failed])
-    examined = add_node.examine(session, [host for host in hosts if host.name not in refusals], state, progress)
+    examined = examine(session, [host for host in hosts if host.name not in refusals], state, progress)
     refusals |= preflight.refusals(examined.findings)
     doubts = Counter(finding.host for finding in examined.findings if finding.warning)
     last_joins = failed_joins.read(session.kube, cluster)

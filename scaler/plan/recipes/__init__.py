@@ -17,7 +17,9 @@ def only_if(condition: object, *steps: str) -> tuple[str, ...]:
 
 def together(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
     """Return ``steps``, each for all the hosts called ``names`` at once; none if there are no hosts."""
-    return tuple(StepSpec(step=step, hosts=tuple(names)) for step in steps if names)
+    if not names:
+        return ()
+    return tuple(StepSpec(step=step, hosts=tuple(names)) for step in steps)
 
 
 def member_by_member(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
@@ -25,8 +27,9 @@ def member_by_member(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
 
     Between two changes etcd has to be stable, and a snapshot is taken; the recipe does both before the first.
     """
-    return tuple(
-        spec
-        for number, name in enumerate(names)
-        for spec in together([name], *only_if(number, "etcd_steady", "etcd_snapshot"), *steps)
-    )
+    specs: list[StepSpec] = []
+    for index, name in enumerate(names):
+        if index > 0:
+            specs += together([name], "etcd_steady", "etcd_snapshot")
+        specs += together([name], *steps)
+    return tuple(specs)

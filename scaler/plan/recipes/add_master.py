@@ -13,7 +13,7 @@ from scaler.model.rejoin import BEFORE_ANNOTATION
 from scaler.plan import quorum
 from scaler.plan.endpoint import single_point_warnings
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_node, hooks, member_by_member, only_if, together
+from scaler.plan.recipes import add_node, hooks, member_by_member, together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -49,47 +49,69 @@ WITHOUT_NODE = MasterBuild(before_start=("entries_added",), late_node=None)
 JOIN_ETCD = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
 
 
-def _runbook(  # noqa: PLR0913 - all but four are named
-    build: MasterBuild,
-    hosts: Sequence[str],
-    new: Sequence[str],
-    no_nodes: Sequence[str],
-    *,
-    own_etcd: bool,
-    network: bool,
-    balancers: Sequence[str],
-    rejoins: Mapping[str, Rejoin],
-    workers: Sequence[str],
-    with_balancer: Sequence[str],
+class _Targets(NamedTuple):
+    """Hold the names of the hosts that each part of the runbook is for."""
+
+    masters: Sequence[str]
+    # The masters that an earlier run has not made a voting member or a backend.
+    new: Sequence[str]
+    joining_as_nodes: Sequence[str]
+    former_workers: Sequence[str]
+    with_local_balancer: Sequence[str]
+    becoming_balancers: Sequence[str]
+
+
+def _runbook(
+    targets: _Targets, build: MasterBuild, rejoins: Mapping[str, Rejoin], *, own_etcd: bool, network: bool
 ) -> tuple[StepSpec, ...]:
-    """Return the steps for ``hosts``; a host that is not ``new`` already votes in etcd or is a backend."""
+    """Return the steps that add masters; with ``own_etcd``, each master also gets an etcd member."""
+    # The installer decides whether a master joins as a node before its etcd member, or after its control plane.
+    early_join = _node_steps(targets, build.early_node, rejoins, network=network)
+    late_join = _node_steps(targets, build.late_node, rejoins, network=network)
+    # A join or a drain takes long, so etcd's snapshot is taken after it, with a second check of etcd.
+    late_snapshot = bool(early_join or targets.former_workers)
+    steps: list[StepSpec] = []
 
-    def join(node: NodeBuild | None) -> tuple[StepSpec, ...]:
-        return add_node.join_steps(no_nodes, node, rejoins=rejoins, network=network, verified=hosts) if node else ()
+    # 1. Install and test the hosts, while all of them can still be rolled back.
+    steps += together(targets.new, "etcd_steady")
+    if own_etcd and not late_snapshot:
+        steps += together(targets.new, "etcd_snapshot")
+    steps += together(targets.new, "master_staged", "balancers_rehearsed")
+    steps += together(targets.former_workers, "nodes_cordoned")
+    for name in targets.former_workers:
+        steps += together([name], "nodes_drained")
+    steps += together(targets.with_local_balancer, "local_balancer_stopped")
+    steps += together(targets.new, "apiserver_rehearsed")
+    # The node stays cordoned until its member votes.
+    steps += [spec for spec in early_join if not spec.has("uncordons-new-node")]
 
-    early = join(build.early_node)
-    # A join or a drain takes long, so etcd is checked again after it.
-    slow = bool(early or workers)
-    return (
-        *together(new, "etcd_steady", *only_if(own_etcd and not slow, "etcd_snapshot")),
-        *together(new, "master_staged", "balancers_rehearsed"),
-        *together(workers, "nodes_cordoned"),
-        *(spec for name in workers for spec in together([name], "nodes_drained")),
-        *together(with_balancer, "local_balancer_stopped"),
-        *together(new, "apiserver_rehearsed"),
-        # The node stays cordoned until its member votes, so that the host can still be rolled back.
-        *(spec for spec in early if not spec.has("uncordons-new-node")),
-        *together(new, *only_if(slow and own_etcd, "etcd_steady", "etcd_snapshot")),
-        # Nothing is rolled back on a host after its promotion.
-        *member_by_member(new if own_etcd else (), *JOIN_ETCD),
-        *together(hosts, *build.before_start),
-        *(spec for spec in early if spec.has("uncordons-new-node")),
-        *together(hosts, "control_plane_started", "balancers_updated"),
-        *join(build.late_node),
-        # The other API servers restart last: after that, their controller managers allocate no pod CIDR for 30 s.
-        *together(hosts, "etcd_lists_rolled", "sets_equal"),
-        *together(balancers, "balancers_added"),
-        *together(hosts, "inventory_written"),
+    # 2. Join etcd. Nothing is rolled back on a host after its promotion.
+    if own_etcd:
+        if late_snapshot:
+            steps += together(targets.new, "etcd_steady", "etcd_snapshot")
+        steps += member_by_member(targets.new, *JOIN_ETCD)
+
+    # 3. Put the masters into service.
+    steps += together(targets.masters, *build.before_start)
+    steps += [spec for spec in early_join if spec.has("uncordons-new-node")]
+    steps += together(targets.masters, "control_plane_started", "balancers_updated")
+    steps += late_join
+
+    # 4. The other API servers restart last: after that, their controller managers allocate no pod CIDR for 30 s.
+    steps += together(targets.masters, "etcd_lists_rolled", "sets_equal")
+    steps += together(targets.becoming_balancers, "balancers_added")
+    steps += together(targets.masters, "inventory_written")
+    return tuple(steps)
+
+
+def _node_steps(
+    targets: _Targets, build: NodeBuild | None, rejoins: Mapping[str, Rejoin], *, network: bool
+) -> tuple[StepSpec, ...]:
+    """Return the steps by which the masters become nodes; none without a ``build`` for their nodes."""
+    if build is None:
+        return ()
+    return add_node.join_steps(
+        targets.joining_as_nodes, build, rejoins=rejoins, network=network, verified=targets.masters
     )
 
 
@@ -125,7 +147,10 @@ def has_worker_node(host: Host, cluster: Cluster, state: ClusterState) -> bool:
     node = state.node(host.name)
     if node is None or node.is_master or any(host.name == master.name for master in cluster.masters):
         return False
-    return add_node.RUN_ANNOTATION not in node.metadata.annotations or BEFORE_ANNOTATION in node.metadata.annotations
+    # A Node that is still in its first join has run no workloads.
+    is_joining = add_node.RUN_ANNOTATION in node.metadata.annotations
+    is_rejoining = BEFORE_ANNOTATION in node.metadata.annotations
+    return is_rejoining or not is_joining
 
 
 def plan(  # noqa: PLR0913 - all but four are named
@@ -144,43 +169,22 @@ def plan(  # noqa: PLR0913 - all but four are named
 ) -> Plan:
     """Return the plan that makes ``hosts`` masters; empty if all of them are masters already."""
     changing = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
-    risks = quorum_warnings([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
-    risks += single_point_warnings(cluster, addresses, changing) or _vip_warnings(cluster, changing)
-    listed = {host.name for host in cluster.loadbalancers}
-    balancers = [
-        host.name for host in changing if cluster.settings.masters_are_loadbalancers and host.name not in listed
-    ]
-    names = [host.name for host in changing]
-    new = [name for name in names if host_states[name] is MasterState.NEW]
-    joined = {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
-    no_nodes = [
-        host.name
-        for host in changing
-        if host.name in rejoins or add_node.node_state(host, cluster, state) not in joined
-    ]
-    promoted = [host.name for host in changing if host.name in rejoins and has_worker_node(host, cluster, state)]
-    workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
-    steps = _runbook(
-        build,
-        names,
-        new,
-        no_nodes,
-        own_etcd=cluster.own_etcd,
-        network=existing.needs_join_step,
-        balancers=balancers,
-        rejoins=rejoins,
-        workers=promoted,
-        with_balancer=list(rejoins) if cluster.settings.loadbalancer == "local" else (),
-    )
+    present = [host.name for host in hosts if host_states[host.name] is MasterState.PRESENT]
+    risks: list[str] = []
+    if changing:
+        if cluster.own_etcd:
+            risks += quorum_warnings([host.name for host in changing], voters, allow_even=allow_even)
+        risks += single_point_warnings(cluster, addresses, changing) or _vip_warnings(cluster, changing)
+    targets = _find_targets(cluster, state, changing, host_states, rejoins)
+    steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, network=existing.needs_join_step)
     return Plan(
         change="add-master",
         cluster=cluster.name,
         hosts=tuple(changing),
         steps=hooks.around(cluster, steps, "before-add"),
-        present=tuple(host.name for host in hosts if host_states[host.name] is MasterState.PRESENT),
-        warnings=(*warnings, *risks) if changing else tuple(warnings),
-        untouched=build.untouched
-        or f"{'other ' if promoted else ''}{workers}; the existing members of etcd are never restarted",
+        present=tuple(present),
+        warnings=(*warnings, *risks),
+        untouched=build.untouched or _describe_untouched(cluster, targets),
         on_failure="undo",
         allow_even=allow_even,
         adds_to="masters",
@@ -192,16 +196,58 @@ def plan(  # noqa: PLR0913 - all but four are named
     )
 
 
+def _find_targets(
+    cluster: Cluster,
+    state: ClusterState,
+    hosts: Sequence[Host],
+    host_states: Mapping[str, MasterState],
+    rejoins: Mapping[str, Rejoin],
+) -> _Targets:
+    """Decide which parts of the runbook each of the future masters ``hosts`` needs."""
+    names = [host.name for host in hosts]
+    joining_as_nodes = []
+    former_workers = []
+    for host in hosts:
+        if host.name in rejoins or add_node.node_state(host, cluster, state).needs_join:
+            joining_as_nodes.append(host.name)
+        if host.name in rejoins and has_worker_node(host, cluster, state):
+            former_workers.append(host.name)
+    becoming_balancers = []
+    if cluster.settings.masters_are_loadbalancers:
+        balancers = {host.name for host in cluster.loadbalancers}
+        becoming_balancers = [name for name in names if name not in balancers]
+    # A host that rejoins was installed as a node, with the local load balancer that each node has.
+    with_local_balancer = list(rejoins) if cluster.settings.loadbalancer == "local" else []
+    return _Targets(
+        masters=names,
+        new=[name for name in names if host_states[name] is MasterState.NEW],
+        joining_as_nodes=joining_as_nodes,
+        former_workers=former_workers,
+        with_local_balancer=with_local_balancer,
+        becoming_balancers=becoming_balancers,
+    )
+
+
+def _describe_untouched(cluster: Cluster, targets: _Targets) -> str:
+    """Return the plan's text about the hosts that it does not change."""
+    workers = "other workers" if targets.former_workers else "workers"
+    if cluster.settings.balancer_on_each_node:
+        workers += ", except their local load balancers"
+    return f"{workers}; the existing members of etcd are never restarted"
+
+
 def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
     """Return a warning if the masters are the load balancers, and a new master will not be a load balancer."""
-    balancers = [host.name for host in cluster.loadbalancers]
-    others = [
-        host.name for host in new if host.name not in balancers and not cluster.settings.masters_are_loadbalancers
-    ]
-    if not (cluster.settings.vip and others and any(master.name in balancers for master in cluster.masters)):
+    # With masters_are_loadbalancers, each new master becomes a load balancer in the same run.
+    if not cluster.settings.vip or cluster.settings.masters_are_loadbalancers:
         return []
-    problem = f"{', '.join(others)}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"
-    return [f"{problem}; afterwards, run: scaler add-loadbalancer {' '.join(others)}"]
+    balancers = [host.name for host in cluster.loadbalancers]
+    vip_is_on_masters = any(master.name in balancers for master in cluster.masters)
+    missing = [host.name for host in new if host.name not in balancers]
+    if not vip_is_on_masters or not missing:
+        return []
+    problem = f"{', '.join(missing)}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"
+    return [f"{problem}; afterwards, run: scaler add-loadbalancer {' '.join(missing)}"]
 
 
 def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[str]:
@@ -209,22 +255,24 @@ def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: 
 
     Raises GuardError if etcd would end with an even number of voting members, without ``allow_even``.
     """
-    count = len(voters)
     joining = [name for name in new if name not in voters]
-    final = count + len(joining)
-    why = quorum.why_even(final)
-    if why and joining and not allow_even:
-        raise GuardError(
-            f"etcd would end with an even number of voting members: {why}",
-            hint="add one more in the same command, or use --allow-even",
-        )
-    risks = [why] if why and joining else []
-    for number, name in enumerate(joining, 1):
-        now = count + number
-        if quorum.tolerance(now) == 0:
-            until = f" until {joining[number]} votes" if number < len(joining) else ""
-            risks.append(
-                f"once {name} votes there are {now} voting members and quorum is {quorum.quorum(now)}: "
-                f"the cluster tolerates no failure{until}"
+    if not joining:
+        return []
+    warnings = []
+    if even_warning := quorum.why_even(len(voters) + len(joining)):
+        if not allow_even:
+            raise GuardError(
+                f"etcd would end with an even number of voting members: {even_warning}",
+                hint="add one more in the same command, or use --allow-even",
             )
-    return risks
+        warnings.append(even_warning)
+    for joined_count, name in enumerate(joining, start=1):
+        member_count = len(voters) + joined_count
+        if quorum.tolerance(member_count) == 0:
+            waiting = joining[joined_count:]
+            until = f" until {waiting[0]} votes" if waiting else ""
+            warnings.append(
+                f"once {name} votes there are {member_count} voting members and quorum is "
+                f"{quorum.quorum(member_count)}: the cluster tolerates no failure{until}"
+            )
+    return warnings

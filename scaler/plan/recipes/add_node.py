@@ -17,7 +17,7 @@ from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.plan import ExistingNodes, Plan, StepSpec
-from scaler.plan.recipes import hooks, only_if, together
+from scaler.plan.recipes import hooks, together
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping, Sequence
@@ -60,24 +60,30 @@ def join_steps(
     ``verified`` are the hosts of the smoke tests, if other nodes get them too. The hosts in ``to_boot`` were not read,
     and may still have the pod network of an earlier Node.
     """
-    again = [name for name in names if name in rejoins]
-    restarted = [name for name in again if rejoins[name].keeps_files]
-    stale = [name for name in names if name in to_boot or (name in again and rejoins[name].resets_pod_network)]
-    installed = [name for name in names if name not in restarted]
-    moved = [name for name in again if rejoins[name].moves_kubelet]
-    *before_install, install = build.steps
-    return (
-        *together(names, "nodes_registered"),
-        *(spec for step in before_install for spec in together(names if step == "entries_added" else installed, step)),
-        *together(moved, "kubelet_moved"),
-        *together(installed, install, "kubelet_joined"),
-        *together(restarted, "kubelet_restarted"),
-        *together(again, "daemon_pods_deleted"),
-        *together(names, *only_if(network, "network_joined")),
-        *together(stale, "pod_network_reset"),
-        *together(verified or names, "join_verified"),
-        *together(names, "nodes_opened"),
-    )
+    # A host that rejoins still has a node installed. If it keeps its files, its kubelet is only restarted.
+    rejoining = [name for name in names if name in rejoins]
+    to_restart = [name for name in rejoining if rejoins[name].keeps_files]
+    to_install = [name for name in names if name not in to_restart]
+    with_new_endpoint = [name for name in rejoining if rejoins[name].moves_kubelet]
+    with_stale_network = [name for name in rejoining if rejoins[name].resets_pod_network]
+    to_reset = [name for name in names if name in with_stale_network or name in to_boot]
+    *preparing_steps, install_step = build.steps
+
+    steps = together(names, "nodes_registered")
+    for step in preparing_steps:
+        # Every node needs its routes and /etc/hosts entries, also a node that keeps its files.
+        step_hosts = names if step == "entries_added" else to_install
+        steps += together(step_hosts, step)
+    steps += together(with_new_endpoint, "kubelet_moved")
+    steps += together(to_install, install_step, "kubelet_joined")
+    steps += together(to_restart, "kubelet_restarted")
+    steps += together(rejoining, "daemon_pods_deleted")
+    if network:
+        steps += together(names, "network_joined")
+    steps += together(to_reset, "pod_network_reset")
+    steps += together(verified or names, "join_verified")
+    steps += together(names, "nodes_opened")
+    return steps
 
 
 class NodeState(Enum):
@@ -87,6 +93,11 @@ class NodeState(Enum):
     UNFINISHED = "partially joined by an earlier run, or in need of a repair"
     UNLISTED = "a node already, but not in the inventory"
     PRESENT = "a worker already"
+
+    @property
+    def needs_join(self) -> bool:
+        """Return whether a host in this state still has to join as a node."""
+        return self in {NodeState.NEW, NodeState.UNFINISHED}
 
 
 def node_state(host: Host, cluster: Cluster, state: ClusterState) -> NodeState:
@@ -112,6 +123,7 @@ def node_state(host: Host, cluster: Cluster, state: ClusterState) -> NodeState:
 
 
 def _must_be_same_and_ready(host: Host, node: Node) -> None:
+    """Raise PreflightError if the Node of a worker has another address than the inventory, or is not Ready."""
     if node.internal_ip and node.internal_ip != host.address:
         raise PreflightError(
             f"{host.name}: the inventory has {host.address}, its Node has {node.internal_ip}",
@@ -141,35 +153,63 @@ def plan(
     """
     by_name = {host.name: host for host in hosts}
     host_states = {name: node_state(host, cluster, state) for name, host in by_name.items()}
-    host_states |= dict.fromkeys(rejoins, NodeState.UNFINISHED)
-    joining = [name for name, host_state in host_states.items() if host_state in {NodeState.NEW, NodeState.UNFINISHED}]
-    unlisted = [name for name, host_state in host_states.items() if host_state is NodeState.UNLISTED]
-    fresh = [name for name in joining if not _has_cidr(state, name)]
-    for network, mask in cluster.settings.node_masks.items():
-        if used := [cidr for node in state.nodes for cidr in node.spec.pod_cidrs if (":" in cidr) == (":" in network)]:
-            pod_cidrs.must_hold(network, mask, used, len(fresh))
-    changing = tuple(sorted({*joining, *unlisted}, key=list(by_name).index))
-    specs = join_steps(
+    for name in rejoins:
+        host_states[name] = NodeState.UNFINISHED
+    present = [name for name in by_name if host_states[name] is NodeState.PRESENT]
+    changing = [name for name in by_name if name not in present]
+    joining = [name for name in changing if host_states[name].needs_join]
+    # A node that only the inventory lacks does not join: it is tested, and written into the inventory.
+    unlisted = [by_name[name] for name in changing if host_states[name] is NodeState.UNLISTED]
+    booting = [name for name in joining if name in to_boot]
+    _must_have_free_cidrs(cluster, state, joining)
+
+    steps: list[StepSpec] = []
+    if booting:
+        steps += together(booting, "hosts_powered_on")
+        steps += together(joining, "preflight_passed")
+    steps += join_steps(
         joining, build, rejoins=rejoins, network=existing.needs_join_step, verified=changing, to_boot=to_boot
     )
-    specs += together(changing, "inventory_written")
-    booting = [name for name in joining if name in to_boot]
-    boot = (*together(booting, "hosts_powered_on"), *together(joining if booting else (), "preflight_passed"))
-    others = sum(node.name not in rejoins for node in state.nodes)
-    unchanged = f"the {'other' if rejoins else 'existing'} nodes ({others}), the load balancers and etcd"
+    steps += together(changing, "inventory_written")
+
     return Plan(
         change="add-node",
         cluster=cluster.name,
         hosts=tuple(by_name[name] for name in changing),
-        steps=hooks.around(cluster, (spec for spec in (*boot, *specs) if spec.hosts), "before-add"),
-        present=tuple(name for name, host_state in host_states.items() if host_state is NodeState.PRESENT),
-        warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, [by_name[name] for name in unlisted])),
-        untouched=(build.entries.untouched if build.entries else "") or unchanged,
+        steps=hooks.around(cluster, steps, "before-add"),
+        present=tuple(present),
+        warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, unlisted)),
+        untouched=_describe_untouched(state, build, rejoins),
         inherited_variables=existing.inherited_variables,
         from_model=build.source,
         entries=build.entries,
         rejoins=dict(rejoins),
     )
+
+
+def _describe_untouched(state: ClusterState, build: NodeBuild, rejoins: Mapping[str, Rejoin]) -> str:
+    """Return the plan's text about the hosts that it does not change."""
+    if build.entries and build.entries.untouched:
+        return build.entries.untouched
+    untouched_nodes = [node for node in state.nodes if node.name not in rejoins]
+    adjective = "other" if rejoins else "existing"
+    return f"the {adjective} nodes ({len(untouched_nodes)}), the load balancers and etcd"
+
+
+def _must_have_free_cidrs(cluster: Cluster, state: ClusterState, joining: Sequence[str]) -> None:
+    """Refuse the change if a pod network has too few free pod CIDRs for the ``joining`` hosts."""
+    without_cidr = [name for name in joining if not _has_cidr(state, name)]
+    allocated: list[str] = []
+    for node in state.nodes:
+        allocated += node.spec.pod_cidrs
+    for network, mask in cluster.settings.node_masks.items():
+        same_family = [cidr for cidr in allocated if _is_ipv6(cidr) == _is_ipv6(network)]
+        if same_family:
+            pod_cidrs.must_hold(network, mask, same_family, len(without_cidr))
+
+
+def _is_ipv6(cidr: str) -> bool:
+    return ":" in cidr
 
 
 def _has_cidr(state: ClusterState, name: str) -> bool:

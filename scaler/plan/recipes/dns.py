@@ -9,26 +9,41 @@ from scaler.plan.plan import StepSpec
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from scaler.plan.catalog.steps import Tag
     from scaler.plan.plan import Plan
 
 
 def after_join(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
-    """Add the step as early as possible: once the API servers restart, the controllers may pause for half a minute."""
-    joined = [at for at, spec in enumerate(plan.steps, 1) if spec.has("smoke-tests", "uncordons-new-node")]
-    return _insert(plan, max(joined, default=len(plan.steps) - 1), evicts_on)
+    """Return ``plan`` with the DNS step right after its nodes have joined, or else before its last step.
+
+    The step comes as early as possible: once the API servers restart, the controllers may pause for half a minute.
+    """
+    positions = _positions_after(plan, "smoke-tests", "uncordons-new-node")
+    position = max(positions, default=len(plan.steps) - 1)
+    return _insert(plan, position, evicts_on)
 
 
 def after_drains(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
     """Add the step where the last drained node is back."""
-    return _insert(plan, max(at for at, spec in enumerate(plan.steps, 1) if spec.has("awaits-evicted-pods")), evicts_on)
+    position = max(_positions_after(plan, "awaits-evicted-pods"))
+    return _insert(plan, position, evicts_on)
 
 
 def after_upgrade(plan: Plan, *, evicts_on: Collection[str]) -> Plan:
     """Add the step after the upgrade of CoreDNS, which is the last step that writes a version."""
-    return _insert(plan, max(at for at, spec in enumerate(plan.steps, 1) if spec.has("writes-versions")), evicts_on)
+    position = max(_positions_after(plan, "writes-versions"))
+    return _insert(plan, position, evicts_on)
 
 
-def _insert(plan: Plan, at: int, evicts_on: Collection[str]) -> Plan:
-    spec = StepSpec(step="dns_spread" if evicts_on else "dns_checked", hosts=plan.steps[at - 1].hosts)
-    steps = (*plan.steps[:at], spec, *plan.steps[at:])
-    return plan.model_copy(update={"steps": steps, "dns_nodes": tuple(sorted(evicts_on))})
+def _positions_after(plan: Plan, *tags: Tag) -> list[int]:
+    """Return the position right after each step that has one of ``tags``."""
+    return [index + 1 for index, spec in enumerate(plan.steps) if spec.has(*tags)]
+
+
+def _insert(plan: Plan, position: int, evicts_on: Collection[str]) -> Plan:
+    """Return ``plan`` with a step at ``position`` that evicts DNS pods from the nodes ``evicts_on``, or only checks."""
+    step = "dns_spread" if evicts_on else "dns_checked"
+    previous = plan.steps[position - 1]
+    steps = list(plan.steps)
+    steps.insert(position, StepSpec(step=step, hosts=previous.hosts))
+    return plan.model_copy(update={"steps": tuple(steps), "dns_nodes": tuple(sorted(evicts_on))})

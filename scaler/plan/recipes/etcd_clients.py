@@ -17,68 +17,94 @@ STEP = "etcd_clients_updated"
 _MANY_BATCHES = 30
 
 
-def add_to(plan: Plan, found: EtcdList, staying: Sequence[str], joining: Sequence[str], nodes: Collection[str]) -> Plan:
-    """Return ``plan`` with the update, if the list differs from the URLs of ``staying`` and ``joining`` members.
+def add_to(
+    plan: Plan, etcd_list: EtcdList, staying: Sequence[str], joining: Sequence[str], nodes: Collection[str]
+) -> Plan:
+    """Return ``plan`` with an update of the CNI's ``etcd_list`` to the URLs of ``staying`` and ``joining`` members.
 
     ``nodes`` are the new and the lost hosts that have a Node now.
     Raises GuardError if scaler cannot update the list, and the list has no member that stays.
     """
     urls = sorted({*staying, *joining})
-    if not (difference := found.difference(urls)):
+    difference = etcd_list.difference(urls)
+    if not difference:
         return plan
-    if found.obstacle:
-        manual = f"scaler does not update the list, since {found.obstacle}"
-        # The removal of a permanently lost member breaks nothing that still works.
-        if not found.reaches(urls) and not plan.dead:
-            raise GuardError(
-                f"{found.title} has no member that stays, so no new pod would get an address; {manual}",
-                hint=f"nothing was changed; first {found.manual_update(staying or [*found.copies[0], *joining])}",
-            )
-        warning = f"{difference}; {manual}; after this run, {found.manual_update(urls)}"
-        of_tool = f"{found.tool}, after this run: {found.tool_update(urls)}"
-        return plan.model_copy(update={"warnings": (*plan.warnings, warning, of_tool)})
-    steps = _steps(plan, has_member=found.reaches(staying) and not found.restart_until)
-    counts = _count_restarts(steps, found.pods - sum(name in nodes for name in plan.dead), nodes)
-    pods = " and later the ".join(map(str, counts))
-    warnings = [
-        (
-            f"{difference}: this run updates ConfigMap {found.config_map}, and restarts the {pods} pods of "
-            f"{found.daemonset}, {found.max_unavailable} at a time; update {found.tool_config} yourself afterwards"
-        )
-    ]
-    if sum(counts) > _MANY_BATCHES * found.max_unavailable:
-        warnings.append(
-            "for a faster restart, raise maxUnavailable first: "
-            f"scaler kubectl -- -n {found.namespace} edit daemonset {found.daemonset}"
-        )
+    if etcd_list.obstacle:
+        return _with_manual_update(plan, etcd_list, staying, joining)
+    list_works = etcd_list.reaches(staying) and not etcd_list.restart_until
+    steps = _steps_with_update(plan, list_works=list_works)
+    lost_nodes = [name for name in plan.dead if name in nodes]
+    restart_counts = _count_restarts(steps, etcd_list.pods - len(lost_nodes), nodes)
+    warnings = _restart_warnings(etcd_list, difference, restart_counts)
     untouched = f"{plan.untouched}; but the CNI's pods restart"
     return plan.model_copy(update={"steps": steps, "untouched": untouched, "warnings": (*plan.warnings, *warnings)})
 
 
-def _count_restarts(steps: Sequence[StepSpec], running: int, nodes: Collection[str]) -> list[int]:
-    """Return how many pods each update restarts: the ``running`` ones, and those of nodes that have joined by then."""
-    counts, joined = [], set[str]()
+def _with_manual_update(plan: Plan, etcd_list: EtcdList, staying: Sequence[str], joining: Sequence[str]) -> Plan:
+    """Return ``plan`` with warnings on how to update the CNI's ``etcd_list`` by hand.
+
+    Raises GuardError if the list has none of the ``staying`` and ``joining`` members.
+    """
+    urls = sorted({*staying, *joining})
+    reason = f"scaler does not update the list, since {etcd_list.obstacle}"
+    # The removal of a permanently lost member breaks nothing that still works.
+    if not etcd_list.reaches(urls) and not plan.dead:
+        # If no member stays, the list needs both its present members and the new ones during the change.
+        interim_urls = staying or [*etcd_list.copies[0], *joining]
+        raise GuardError(
+            f"{etcd_list.title} has no member that stays, so no new pod would get an address; {reason}",
+            hint=f"nothing was changed; first {etcd_list.manual_update(interim_urls)}",
+        )
+    list_warning = f"{etcd_list.difference(urls)}; {reason}; after this run, {etcd_list.manual_update(urls)}"
+    tool_warning = f"{etcd_list.tool}, after this run: {etcd_list.tool_update(urls)}"
+    return plan.model_copy(update={"warnings": (*plan.warnings, list_warning, tool_warning)})
+
+
+def _restart_warnings(etcd_list: EtcdList, difference: str, restart_counts: Sequence[int]) -> list[str]:
+    """Return the warnings that the CNI's pods restart; ``restart_counts`` has their number for each update."""
+    counts = " and later the ".join(map(str, restart_counts))
+    restart = (
+        f"{difference}: this run updates ConfigMap {etcd_list.config_map}, and restarts the {counts} pods of "
+        f"{etcd_list.daemonset}, {etcd_list.max_unavailable} at a time; "
+        f"update {etcd_list.tool_config} yourself afterwards"
+    )
+    warnings = [restart]
+    if sum(restart_counts) > _MANY_BATCHES * etcd_list.max_unavailable:
+        warnings.append(
+            "for a faster restart, raise maxUnavailable first: "
+            f"scaler kubectl -- -n {etcd_list.namespace} edit daemonset {etcd_list.daemonset}"
+        )
+    return warnings
+
+
+def _count_restarts(steps: Sequence[StepSpec], running_pods: int, existing_nodes: Collection[str]) -> list[int]:
+    """Return how many pods each update restarts: the running pods, and one for each node that has joined by then."""
+    counts = []
+    joined: set[str] = set()
     for spec in steps:
         if spec.has("adds-node"):
             joined.update(spec.hosts)
         elif spec.step == STEP:
-            counts.append(running + len(joined.difference(nodes)))
+            new_nodes = joined.difference(existing_nodes)
+            counts.append(running_pods + len(new_nodes))
     return counts
 
 
-def _steps(plan: Plan, *, has_member: bool) -> tuple[StepSpec, ...]:
-    """Return the plan's steps with the update of the list.
+def _steps_with_update(plan: Plan, *, list_works: bool) -> tuple[StepSpec, ...]:
+    """Return the plan's steps with the update of the CNI's list of etcd members.
 
-    If a lost member is replaced, the list is also updated right after the removal, unless it ``has_member`` that runs.
+    If a lost member is replaced, the list is also updated right after the removal, unless it still works.
     """
-    steps, last = list(plan.steps), {spec.step: at for at, spec in enumerate(plan.steps)}
-    if not plan.adds_to and not plan.removes_from:
-        return (*steps, StepSpec(step=STEP, hosts=plan.present))
+    is_repair = not plan.adds_to and not plan.removes_from
+    if is_repair:
+        return (*plan.steps, StepSpec(step=STEP, hosts=plan.present))
+    steps = list(plan.steps)
+    last_position = {spec.step: position for position, spec in enumerate(steps)}
     if plan.joining or not plan.dead:
-        # All new members vote by then, and no running member has left.
-        at = last["etcd_lists_rolled"]
-        steps.insert(at, StepSpec(step=STEP, hosts=steps[at].hosts))
-    if plan.dead and not (plan.joining and has_member):
-        # etcd's quorum does not wait for the restarts.
-        steps.insert(last["member_removed"] + 1, StepSpec(step=STEP, hosts=plan.dead))
+        # When the API servers restart, all new members vote, and no running member has left.
+        position = last_position["etcd_lists_rolled"]
+        steps.insert(position, StepSpec(step=STEP, hosts=steps[position].hosts))
+    if plan.dead and not (plan.joining and list_works):
+        # The lost member is removed first, so that etcd's quorum does not wait for the pods to restart.
+        steps.insert(last_position["member_removed"] + 1, StepSpec(step=STEP, hosts=plan.dead))
     return tuple(steps)

@@ -25,16 +25,25 @@ _AFTER: dict[str, HookAction] = {
 def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the step that runs the hooks of ``action`` for the hosts called ``names``, if there are any."""
     hooks = tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)
-    undone = any(UNDO.get(action) in hook.at for hook in cluster.settings.hooks)
-    step = f"hooks_{action.replace('-', '_')}"
-    return (StepSpec(step=step, hosts=tuple(names), hooks=hooks),) if names and (hooks or undone) else ()
+    # Undo hooks run when this step is rolled back, so they need the step too.
+    has_undo_hooks = any(UNDO.get(action) in hook.at for hook in cluster.settings.hooks)
+    if not names or not (hooks or has_undo_hooks):
+        return ()
+    step = "hooks_" + action.replace("-", "_")
+    return (StepSpec(step=step, hosts=tuple(names), hooks=hooks),)
 
 
 def around(cluster: Cluster, steps: Iterable[StepSpec], first: BeforeAction | None = None) -> tuple[StepSpec, ...]:
     """Return ``steps`` with hooks: ``first`` at the start, around each drain, and after the inventory is written."""
-    steps = tuple(steps)
-    result = [*at(cluster, first, [*dict.fromkeys(name for spec in steps for name in spec.hosts)])] if first else []
+    with_hooks: list[StepSpec] = []
+    names: list[str] = []
     for spec in steps:
-        result += at(cluster, "before-drain", spec.hosts) if spec.step == "nodes_drained" else ()
-        result += [spec, *(at(cluster, _AFTER[spec.step], spec.hosts) if spec.step in _AFTER else ())]
-    return tuple(result)
+        names += spec.hosts
+        if spec.step == "nodes_drained":
+            with_hooks += at(cluster, "before-drain", spec.hosts)
+        with_hooks.append(spec)
+        if spec.step in _AFTER:
+            with_hooks += at(cluster, _AFTER[spec.step], spec.hosts)
+    distinct_names = list(dict.fromkeys(names))
+    first_hooks = at(cluster, first, distinct_names) if first else ()
+    return (*first_hooks, *with_hooks)

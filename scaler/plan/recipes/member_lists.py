@@ -25,10 +25,15 @@ _SHOWN = 10
 
 
 def difference(row: MembershipRow, cluster: Cluster) -> str:
-    """Return how the hosts of ``row`` differ from the inventory; empty if they do not."""
-    wanted = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
-    differences = {"adds": wanted - set(row.hosts), "removes": set(row.hosts) - wanted}
-    return " and ".join(f"{verb} {', '.join(sorted(names))}" for verb, names in differences.items() if names)
+    """Return the change that makes ``row`` match the inventory, like "adds m2 and removes m1"; empty if it matches."""
+    group = cluster.etcd if row.of_etcd else cluster.masters
+    wanted = {host.name for host in group}
+    changes = []
+    if missing := wanted - set(row.hosts):
+        changes.append("adds " + ", ".join(sorted(missing)))
+    if surplus := set(row.hosts) - wanted:
+        changes.append("removes " + ", ".join(sorted(surplus)))
+    return " and ".join(changes)
 
 
 def command(after: Plan, cluster: Cluster) -> str:
@@ -40,21 +45,31 @@ def command(after: Plan, cluster: Cluster) -> str:
 
 def balancer_advice(after: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, str]:
     """Return the advice for each load balancer that is ``down``, unless its host leaves."""
-    advice, shared = {}, {host.name for host in cluster.loadbalancers}
-    for name in sorted(down.keys() - {host.name for host in after.leaving}):
-        vip = ", and may take the VIP when it returns" if name in shared and cluster.settings.vip else ""
-        lost = f"; if it is permanently lost: scaler remove-loadbalancer {name} --dead" if name in shared else ""
-        lacks_peers = name in shared and after.batches("sets-peers", "serves-endpoint")
-        update = f"scaler add-loadbalancer {name}" if lacks_peers else command(after, cluster)
-        advice[name] = (
-            f"its load balancer is left out: it keeps its backends{vip}; as soon as it runs again, update it: "
-            f"{update}{lost}; cause: {down[name].with_hint.removeprefix(f'{name}: ')}"
-        )
-    return advice
+    leaving = {host.name for host in after.leaving}
+    staying = sorted(down.keys() - leaving)
+    return {name: _advice_for_balancer(after, cluster, name, down[name]) for name in staying}
+
+
+def _advice_for_balancer(plan: Plan, cluster: Cluster, name: str, error: ScalerError) -> str:
+    """Return how to update the load balancer on host ``name``, which ``plan`` leaves out because of ``error``."""
+    # The local load balancer of a node is not in this group, and has neither a VIP nor peers.
+    in_group = any(host.name == name for host in cluster.loadbalancers)
+    advice = "its load balancer is left out: it keeps its backends"
+    if in_group and cluster.settings.vip:
+        advice += ", and may take the VIP when it returns"
+    if in_group and plan.batches("sets-peers", "serves-endpoint"):
+        update_command = f"scaler add-loadbalancer {name}"
+    else:
+        update_command = command(plan, cluster)
+    advice += f"; as soon as it runs again, update it: {update_command}"
+    if in_group:
+        advice += f"; if it is permanently lost: scaler remove-loadbalancer {name} --dead"
+    cause = error.with_hint.removeprefix(f"{name}: ")
+    return f"{advice}; cause: {cause}"
 
 
 def balancer_warnings(after: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> list[str]:
-    """Return the advice as warnings of a plan."""
+    """Return a warning with advice for each load balancer that is ``down``."""
     return [f"{name}: {advice}" for name, advice in balancer_advice(after, cluster, down).items()]
 
 
@@ -69,17 +84,24 @@ def plan(
 ) -> Plan:
     """Return the plan that repairs the ``wrong`` rows, for ``hosts`` that are members already; empty if no row is."""
     names = tuple(host.name for host in hosts)
-    steps = [step for kind, step in KINDS.items() if any(row.kind is kind for row in wrong)]
-    steps = [*(steps if all_ready else reversed(steps)), "sets_equal"] if steps else []
+    wrong_kinds = {row.kind for row in wrong}
+    steps = [step for kind, step in KINDS.items() if kind in wrong_kinds]
+    if not all_ready:
+        # The API servers restart first: a load balancer counts as updated only with all its backends up.
+        steps.reverse()
+    if steps:
+        steps.append("sets_equal")
     repairs = [f"{row.title}: this run {difference(row, cluster)}" for row in wrong]
-    more = [f"and {len(repairs) - _SHOWN} more lists are repaired"] if len(repairs) > _SHOWN else []
+    warnings = repairs[:_SHOWN]
+    if len(repairs) > _SHOWN:
+        warnings.append(f"and {len(repairs) - _SHOWN} more lists are repaired")
     return Plan(
         change=change,
         cluster=cluster.name,
         hosts=tuple(hosts) if steps else (),
         steps=tuple(StepSpec(step=step, hosts=names) for step in steps),
         present=names,
-        warnings=(*repairs[:_SHOWN], *more, *later),
+        warnings=(*warnings, *later),
         untouched="etcd, and the load balancers and API servers whose lists are complete",
         on_failure="stop",
         adds_to="",

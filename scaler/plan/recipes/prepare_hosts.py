@@ -22,30 +22,53 @@ def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[
     names = tuple(host.name for host in plan.hosts if host.name in needed or host.name in to_boot)
     if not names or plan.empty:
         return plan
-    spec = StepSpec(step=STEP, hosts=names, preparations={name: needed[name] for name in names if name in needed})
+    preparations = {name: needed[name] for name in names if name in needed}
+    spec = StepSpec(step=STEP, hosts=names, preparations=preparations)
     return _with_first(plan, spec)
 
 
 def add_fence_step(plan: Plan, fenced: Collection[str]) -> Plan:
-    """Return ``plan`` with the update of the fence, if a host joins the control plane or at a ``fenced`` address."""
-    serves = bool(fenced) and plan.adds_to in {"masters", "etcd"} and not plan.creates_cluster
-    names = tuple(host.name for host in plan.joining if serves or host.address in fenced)
-    return _with_first(plan, StepSpec(step="fence_updated", hosts=names)) if names and not plan.empty else plan
+    """Return ``plan`` with an update of the fence, by which the control plane blocks the ``fenced`` addresses.
+
+    A host that joins the control plane needs the fence, and a host that joins at a fenced address needs it lifted.
+    """
+    if not fenced or plan.empty:
+        return plan
+    joins_control_plane = plan.adds_to in {"masters", "etcd"} and not plan.creates_cluster
+    names = tuple(host.name for host in plan.joining if joins_control_plane or host.address in fenced)
+    if not names:
+        return plan
+    return _with_first(plan, StepSpec(step="fence_updated", hosts=names))
 
 
-def _with_first(plan: Plan, spec: StepSpec) -> Plan:
-    at = next(number for number, each in enumerate(plan.steps) if each.step not in _EARLIER)
-    return plan.model_copy(update={"steps": (*plan.steps[:at], spec, *plan.steps[at:])})
+def _with_first(plan: Plan, new_step: StepSpec) -> Plan:
+    """Return ``plan`` with ``new_step`` as early as possible: only hooks, the boot and its preflight come before."""
+    steps = list(plan.steps)
+    position = next(index for index, spec in enumerate(steps) if spec.step not in _EARLIER)
+    steps.insert(position, new_step)
+    return plan.model_copy(update={"steps": tuple(steps)})
 
 
 def extend_step(plan: Plan, needed: Mapping[str, Preparation]) -> Plan:
     """Return ``plan`` with the ``needed`` preparations beside those that it has."""
-    before = planned(plan)
-    merged = {name: each for name, each in before.items() if each}
-    merged |= {name: merged[name] | each if name in merged else each for name, each in needed.items()}
-    return add_step(plan.model_copy(update={"steps": tuple(s for s in plan.steps if s.step != STEP)}), merged, before)
+    already_planned = planned(plan)
+    merged = {name: preparation for name, preparation in already_planned.items() if preparation}
+    for name, preparation in needed.items():
+        if name in merged:
+            merged[name] |= preparation
+        else:
+            merged[name] = preparation
+    other_steps = tuple(spec for spec in plan.steps if spec.step != STEP)
+    without_step = plan.model_copy(update={"steps": other_steps})
+    # Hosts that must boot first have no preparation yet, but stay in the step.
+    return add_step(without_step, merged, to_boot=already_planned)
 
 
 def planned(plan: AnyPlan) -> dict[str, Preparation | None]:
     """Return the preparation of each host that ``plan`` prepares; None for a host that must boot first."""
-    return {name: spec.preparations.get(name) for spec in plan.steps if spec.step == STEP for name in spec.hosts}
+    preparations = {}
+    for spec in plan.steps:
+        if spec.step == STEP:
+            for name in spec.hosts:
+                preparations[name] = spec.preparations.get(name)
+    return preparations

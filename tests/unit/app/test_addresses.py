@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import addresses, trust
+from scaler.app import addresses, new_hosts, trust
 from scaler.app.workers import add as add_node
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import dns as resolver
@@ -114,18 +114,18 @@ def test_a_journal_has_the_address_that_the_run_began_with() -> None:
 
 
 def test_a_host_is_chosen_in_capitals_and_with_a_trailing_dot() -> None:
-    assert add_node.choose(examples.cluster(), ["N1."]) == (examples.N1,)
+    assert new_hosts.choose(examples.cluster(), ["N1."]) == (examples.N1,)
 
 
 def test_a_name_on_the_command_line_is_resolved(dns: Dns) -> None:
     with pytest.raises(InputError, match=r"n7\.example .*resolve") as refused:
-        add_node.choose(examples.cluster(), ["n7.example"], named("n7"))
+        new_hosts.choose(examples.cluster(), ["n7.example"], named("n7"))
     assert "--node-ip" in refused.value.hint
     dns["n7.example"] = ["192.0.2.21"]
     with pytest.raises(InputError, match=r"address 192\.0\.2\.21 is w1's"):
-        add_node.choose(examples.cluster(), ["n7.example"], named("n7"))
+        new_hosts.choose(examples.cluster(), ["n7.example"], named("n7"))
     dns["n7.example"] = ["192.0.2.37"]
-    assert add_node.choose(examples.cluster(), ["n7.example"], named("n7"))[0].address == "192.0.2.37"
+    assert new_hosts.choose(examples.cluster(), ["n7.example"], named("n7"))[0].address == "192.0.2.37"
 
 
 def test_keys_are_trusted_under_the_name_for_ssh() -> None:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
+from scaler.app import new_hosts
 from scaler.app.control_plane import remove as remove_master
 from scaler.app.control_plane import replace as replace_master
 from scaler.app.workers import add as add_node
@@ -132,7 +133,7 @@ def refusal(plane: FakeControlPlane, command: str, name: str, *, dead: bool) -> 
         elif command == "replace-master":
             replace_master.prepare(session, name, plane.new[0], **removal)
         else:
-            add_node.prepare(session, add_node.choose(session.cluster, [name]), keep_going=False, **common)
+            add_node.prepare(session, new_hosts.choose(session.cluster, [name]), keep_going=False, **common)
     except ScalerError as e:
         return e
     return None

@@ -4,7 +4,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.workers.add import CheckedPlan, choose, prepare
+from scaler.app.new_hosts import choose
+from scaler.app.workers.add import CheckedPlan, prepare
 from scaler.errors import InputError, IntegrityError, PreflightError, UnreachableError
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from tests.declared_plans import ADD_NODE_STEPS

@@ -1,0 +1,128 @@
+"""Turn the names or the address on the command line into the hosts that are to join a cluster."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import InputError
+from scaler.gateways import dns
+from scaler.model import logins
+from scaler.model.summaries import host_list
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Cluster, Host
+
+
+_GROUP_OF_ROLE = {"master": "masters", "etcd member": "etcd", "load balancer": "loadbalancers", "worker": "workers"}
+
+
+def choose(
+    cluster: Cluster, names: Sequence[str], new: Host | None = None, *, to_be: str = "worker"
+) -> tuple[Host, ...]:
+    """Return the ``new`` host that the command line describes, or else the inventory's hosts called ``names``.
+
+    Raises InputError if a host is unknown, is given twice, or cannot get the role ``to_be``.
+    """
+    if new:
+        with_login = logins.with_usual_login(cluster, new, _GROUP_OF_ROLE[to_be])
+        resolved = _resolve_address(cluster, with_login)
+        hosts = [_merge_with_inventory(cluster, resolved)]
+    else:
+        hosts = [_find_in_inventory(cluster, name, to_be) for name in names]
+    _must_be_distinct("name", [host.name for host in hosts])
+    _must_be_distinct("address", [host.address for host in hosts])
+    for host in hosts:
+        _must_suit_role(cluster, host, to_be)
+    return tuple(hosts)
+
+
+def _find_in_inventory(cluster: Cluster, name: str, role: str) -> Host:
+    """Return the host called ``name``; raises InputError, with a hint that suits ``role``, if there is none."""
+    if host := cluster.host_named(name):
+        return host
+    on_standby = host_list(spare.name for spare in cluster.standby) or "none"
+    # set-endpoint, which adds load balancers, has no option --name.
+    other_way = "add it to 'standby'" if role == "load balancer" else "give an address or DNS name with --name"
+    raise InputError(f"{name} is not in {cluster.hosts_file}", hint=f"hosts on standby: {on_standby}; or {other_way}")
+
+
+def _resolve_address(cluster: Cluster, new: Host) -> Host:
+    """Return the host of the command line with its IP address.
+
+    Raises InputError if its DNS name does not resolve, or is the name of another host in the inventory.
+    """
+    if new.by_dns:
+        dns_name = new.connection.address
+        listed_host = cluster.host_named(dns_name)
+        if listed_host and listed_host.name != new.name:
+            raise InputError(
+                f"--name goes with an address or DNS name, and {dns_name} is a host in {cluster.hosts_file}",
+                hint="leave --name out",
+            )
+    (host,) = dns.resolve([new], cluster.settings)
+    if host.unresolved:
+        raise InputError(host.unresolved, hint="correct the name, or give its address in the cluster with --node-ip")
+    return host
+
+
+def _merge_with_inventory(cluster: Cluster, host: Host) -> Host:
+    """Return the ``host`` of the command line with the settings that only its entry in the inventory has.
+
+    Raises InputError if the inventory has its name with another address, or its address with another name.
+    """
+    path = cluster.hosts_file
+    for entry in cluster.hosts().values():
+        if entry.name == host.name:
+            if entry.address != host.address:
+                raise InputError(
+                    f"{host.name} is in {path} with address {entry.address}",
+                    hint="choose another name; if the host has a new address, write that into the inventory",
+                )
+            host = host.model_copy(update={"arch": entry.arch, "listed_as": entry.listed_as, "power": entry.power})
+        elif entry.address == host.address:
+            raise InputError(f"address {host.address} is {entry.name}'s in {path}")
+        elif entry.connection.target == host.connection.target:
+            raise InputError(f"address {host.connection.address} is {entry.name}'s in {path}")
+    return host
+
+
+def _must_be_distinct(label: str, values: Sequence[str]) -> None:
+    """Raise InputError if a value is given twice; ``label`` names the kind of value in the message."""
+    for value in values:
+        if values.count(value) > 1:
+            raise InputError(f"{label} {value} is given twice")
+
+
+def _must_suit_role(cluster: Cluster, host: Host, role: str) -> None:
+    """Raise InputError if the inventory has ``host`` in a group whose hosts cannot get ``role``."""
+    groups = _conflicting_groups(cluster, host, role)
+    if not groups:
+        return
+    article = "an" if role == "etcd member" else "a"
+    hint = f"choose a host on standby, or first: scaler remove-node {host.name}" if groups == ["workers"] else ""
+    raise InputError(
+        f"{host.name} is one of the {groups[0]} in {cluster.hosts_file}; it cannot become {article} {role}", hint=hint
+    )
+
+
+def _conflicting_groups(cluster: Cluster, host: Host, role: str) -> list[str]:
+    """Return the groups of the inventory that keep ``host`` from getting ``role``."""
+    groups = [group for group in _GROUP_OF_ROLE.values() if _is_in_group(cluster, host, group)]
+    if role == "worker":
+        return [group for group in groups if group != "workers"]
+    if _GROUP_OF_ROLE[role] in groups:
+        # A host that has the role already is reported later, after the cluster was inspected.
+        return []
+    if role == "load balancer" and "masters" in groups:
+        return []
+    if role == "master":
+        # A worker can become a master. A load balancer can only if the inventory has it on standby too.
+        allowed = {"workers", "loadbalancers"} if _is_in_group(cluster, host, "standby") else {"workers"}
+        return [group for group in groups if group not in allowed]
+    return groups
+
+
+def _is_in_group(cluster: Cluster, host: Host, group: str) -> bool:
+    return any(member.name == host.name for member in getattr(cluster, group))
