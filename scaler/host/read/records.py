@@ -1,0 +1,90 @@
+"""Read scaler's records on a host: the receipts of bundles, what scaler wrote last, and an upgrade's kept files."""
+
+import contextlib
+import glob
+import hashlib
+import json
+import os
+from typing import Dict, List
+
+from scaler.host.common import CONTROL_PLANE, Json, digest, read_bytes
+
+# Files are renamed into place after their receipt was written, at most this much later.
+_RENAME_SECONDS = 10.0
+
+
+def load(path: str) -> Json:
+    """Return a record; empty if it is missing or damaged."""
+    with contextlib.suppress(ValueError, TypeError):
+        return dict(json.loads(read_bytes(path).decode()))
+    return {}
+
+
+def written_path(records: str) -> str:
+    # Not *.json: those are receipts.
+    return os.path.join(records, "written")
+
+
+def written_entries(records: str) -> Dict[str, Json]:
+    """Return the entry of each file that scaler has written, by path; ``change.written`` describes the entries."""
+    return dict(load(written_path(records)).get("files", {}))
+
+
+def receipts(records: str) -> List[str]:
+    """Return the paths of all receipts, the oldest first."""
+    return sorted(glob.glob(glob.escape(records) + "/*.json"), key=os.path.getmtime)
+
+
+def listed_files(records: str) -> Dict[str, float]:
+    """Return the files of all receipts, each with the time of the newest receipt that lists it."""
+    times = {}
+    for receipt in receipts(records):
+        for name in load(receipt).get("files", ()):
+            times[name] = os.path.getmtime(receipt)
+    return times
+
+
+def is_untouched(path: str, receipt_time: float) -> bool:
+    """Return whether a file of an earlier release, which recorded no digests, is still as scaler wrote it.
+
+    That release wrote the receipt with each change. The change time also shows an older file that was moved there.
+    """
+    status = os.stat(path)
+    return status.st_mtime <= receipt_time and status.st_ctime <= receipt_time + _RENAME_SECONDS
+
+
+def unedited_names(path: str, records: str) -> List[str]:
+    """Return the names under which scaler has installed the file ``path``, unless it was edited since."""
+    entries = written_entries(records)
+    receipt_times = listed_files(records)
+
+    def is_unedited(name: str) -> bool:
+        if name in entries:
+            return bool(entries[name]["sha256"] == digest(path))
+        return is_untouched(path, receipt_times[name])
+
+    return [name for name in receipt_times if os.path.realpath(name) == path and is_unedited(name)]
+
+
+def kept_name(path: str) -> str:
+    """Return the name under which the previous version of ``path`` is kept."""
+    return hashlib.sha256(path.encode()).hexdigest()
+
+
+def receipt_of(component: str, records: str) -> str:
+    """Return the receipt that scaler wrote when it installed ``component``; empty if there is none."""
+    bundles = ["master" if component in CONTROL_PLANE else "worker"]
+    if component == "etcd":
+        bundles.insert(0, "etcd")
+    paths = [os.path.join(records, bundle + ".json") for bundle in bundles]
+    return next(filter(os.path.exists, paths), "")
+
+
+def directory_of(component: str, records: str) -> str:
+    """Return the directory in which an upgrade keeps the previous files of ``component``."""
+    receipt = os.path.basename(receipt_of(component, records))
+    return os.path.join(records, os.path.splitext(receipt)[0] + ".kept", "upgrade-" + component)
+
+
+def copy_of(path: str, directory: str) -> str:
+    return os.path.join(directory, kept_name(path))

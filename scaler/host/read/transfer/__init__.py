@@ -1,0 +1,1 @@
+"""Read the programs that hosts get from each other."""
