@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial, reduce
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
@@ -26,7 +26,7 @@ from scaler.plan.digest import digest_of
 from scaler.plan.plan import AnyPlan, Plan
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.drivers.installer.update import Update
     from scaler.engine.events import Observer
@@ -42,18 +42,31 @@ _ATTEMPTS = 5
 _REFUSALS = (PreflightError, GuardError, LockedError)
 
 
-class ChangeCommand(Protocol):
-    """The options of the running command, its messages, and the results that it reports even after an error."""
+class ChangeOptions(NamedTuple):
+    """The options that apply to any change: --plan, --expect, --commit, --prepare and --allow-untested."""
 
     plan_only: bool
     expect: str | None
     commit: bool
     prepare: bool
     allow_untested: bool
+
+
+class PlanDigest(NamedTuple):
+    """The digest of a plan; it ``is_expected`` if --expect names it, and ``is_for_review`` if the plan does not run."""
+
+    value: str
+    is_expected: bool
+    is_for_review: bool
+
+
+class ChangeReport(Protocol):
+    """The messages of the running command, and the results that it reports even after an error."""
+
     warnings: list[str]
-    digest: str
+    digest: PlanDigest | None
     unexpected_plan: AnyPlan | None
-    confirmed_plan: object
+    confirmed_plan: AnyPlan | None
     installer: Update | None
     committed: str
     commit_error: ScalerError | None
@@ -89,17 +102,40 @@ class Change:
     plans, which count in the digest of the first one.
     """
 
-    command: ChangeCommand
+    options: ChangeOptions
+    report: ChangeReport
     show: Callable[[Runner, Proposal], None]
     confirm: Callable[[], None]
     new_observer: Callable[[], Observer]
     must_allow: Callable[[Runner, AnyPlan], None]
     first_plan: Plan | None = None
     later_options: object = None
+    # The plan that the user has confirmed, with the actions of its proposal.
+    _confirmed: tuple[AnyPlan, object] | None = None
 
-    def on_hosts(self, cluster: str, doing: str, act: Callable[[sessions.Session], T]) -> T:
-        """Lock a self-managed cluster and call ``act``; ``doing`` is the command that others see in the lock."""
-        return self.on_chosen_hosts(cluster, doing, lambda _: (), lambda session, _: act(session))
+    @property
+    def command(self) -> ChangeReport:
+        """Return the report."""
+        return self.report
+
+    def on_hosts(
+        self,
+        cluster: str,
+        doing: str,
+        act: Callable[[sessions.Session], T],
+        check: Callable[[Cluster], None] | None = None,
+    ) -> T:
+        """Lock a self-managed cluster and call ``act``; ``doing`` is the command that others see in the lock.
+
+        ``check`` can refuse the inventory before anything is contacted.
+        """
+
+        def choose_no_hosts(inventory: Cluster) -> Sequence[Host]:
+            if check:
+                check(inventory)
+            return ()
+
+        return self.on_chosen_hosts(cluster, doing, choose_no_hosts, lambda session, _: act(session))
 
     def on_chosen_hosts(
         self,
@@ -108,30 +144,49 @@ class Change:
         choose: Callable[[Cluster], Sequence[Host]],
         act: Callable[[sessions.Session, Sequence[Host]], T],
     ) -> T:
-        """Like ``on_hosts``, with hosts that are chosen from the inventory before anything is contacted."""
+        """Read the inventory, ``choose`` hosts from it, lock the cluster, and call ``act`` with the hosts.
+
+        ``choose`` can refuse before anything is contacted. ``doing`` is the command that others see in the lock.
+        """
 
         def attempt() -> T:
-            self.command.say(f"reading the inventory of {cluster}")
-            known = sessions.read_cluster(cluster)
-            chosen = choose(known)
-            return self._locked(known, doing, lambda session: act(session, chosen))
+            self.report.say(f"reading the inventory of {cluster}")
+            inventory = sessions.read_cluster(cluster)
+            hosts = choose(inventory)
+            with self._open_self_managed(inventory, doing) as session:
+                self._warn_of_unfinished(inventory.name)
+                self._warn_of_other_machines(session)
+                return act(session, hosts)
 
         return self._repeat_if_stale(attempt)
 
+    def on_new_cluster(self, cluster: Cluster, doing: str, act: Callable[[sessions.Session], T]) -> T:
+        """Lock a cluster that has no API yet, and call ``act``."""
+        with self._lock_and_connect(cluster, doing, sessions.opened) as session:
+            session.require_known_hosts()
+            self._warn_of_unfinished(cluster.name)
+            return act(session)
+
     def in_cloud(self, cluster: CloudCluster, doing: str, act: Callable[[cloud_session.CloudSession], T]) -> T:
-        """Lock a managed cluster and call ``act``."""
-        return self._repeat_if_stale(lambda: self._locked(cluster, doing, act))
+        """Lock a managed cluster and call ``act``; ``doing`` is the command that others see in the lock."""
+
+        def attempt() -> T:
+            with self._open_managed(cluster, doing) as session:
+                self._warn_of_unfinished(cluster.name)
+                self._warn_of_other_machines(session)
+                return act(session)
+
+        return self._repeat_if_stale(attempt)
 
     def on_runs(self, cluster: str, doing: str, act: Callable[[Any, list[history.Run]], T]) -> T:
         """Lock a cluster of any kind, and call ``act`` with its session and the runs of all machines."""
-        return self._repeat_if_stale(
-            lambda: self._locked(
-                sessions.read_any(cluster),
-                doing,
-                lambda session: act(session, read_runs(self.command, session)),
-                of_a_run=True,
-            )
-        )
+
+        def attempt() -> T:
+            with self._open_any(sessions.read_any(cluster), doing) as session:
+                self._warn_of_other_machines(session)
+                return act(session, read_runs(self.report, session))
+
+        return self._repeat_if_stale(attempt)
 
     def in_rounds(
         self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Plan]], Plan], options: object
@@ -154,7 +209,11 @@ class Change:
         try:
             while outcome := rounds[-1][1]:
                 plan = rounds[-1][0]
-                if outcome.failed and not plan.reboot and not next_spare.is_needed(rounds, self.command.warn):
+                if (
+                    outcome.failed
+                    and not plan.batches("reboots")
+                    and not next_spare.is_needed(rounds, self.report.warn)
+                ):
                     break
                 if not self._add_round(rounds, lambda: self.on_hosts(cluster, doing, perform_next)):
                     break
@@ -174,11 +233,14 @@ class Change:
             return plan, self.perform(session, plan)
 
         rounds.append(self.on_hosts(cluster, doing, perform_next))
-        while next_spare.is_needed(rounds, self.command.warn):
+        while next_spare.is_needed(rounds, self.report.warn):
             if not self._add_round(rounds, lambda: self.on_hosts(cluster, doing, perform_next)):
                 break
         outcomes = [outcome for _, outcome in rounds if outcome]
-        return [plan for plan, _ in rounds], reduce(next_spare.combine, outcomes) if outcomes else None
+        plans = [plan for plan, _ in rounds]
+        if not outcomes:
+            return plans, None
+        return plans, reduce(next_spare.combine, outcomes)
 
     def _add_round(self, rounds: list[Round], perform: Callable[[], Round]) -> bool:
         """Perform the next round; return False if it was to replace hosts that failed to join, and is refused."""
@@ -187,11 +249,11 @@ class Change:
         if not (outcome and failed):
             rounds.append(perform())
             return True
-        self.command.say(f"replacing {failed} from standby")
+        self.report.say(f"replacing {failed} from standby")
         try:
             following, result = perform()
         except _REFUSALS as e:
-            self.command.warn(f"{failed} cannot be replaced: {e.message}")
+            self.report.warn(f"{failed} cannot be replaced: {e.message}")
             return False
         # A repair may have turned to another worker.
         if following.leaving == plan.leaving:
@@ -201,115 +263,163 @@ class Change:
 
     def perform(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run a new ``plan``; None if it is empty, or with --plan."""
-        if self.first_plan and (others := {host.name for host in plan.hosts} - self.first_plan.named_hosts):
-            raise GuardError(
-                f"not changed, since the confirmed plan did not name them: {', '.join(sorted(others))}",
-                hint="run the same command again",
-            )
-        if self.first_plan and isinstance(plan, Plan):
-            plan = plan.with_sources_among({*self.first_plan.named_hosts, *self.first_plan.file_sources.values()})
-            confirmed = {*self.first_plan.named_hosts, *self.first_plan.dns_nodes}
-            plan = plan.model_copy(update={"dns_nodes": tuple(name for name in plan.dns_nodes if name in confirmed)})
+        if self.first_plan:
+            plan = _limit_to_confirmed_hosts(plan, self.first_plan)
         self.must_allow(session, plan)
-        plan = plan.model_copy(update={"allow_untested": self.command.allow_untested})
+        plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
         tracker, committer = self.check_inventory(session, plan)
-        proposal = Proposal(plan, None if plan.empty else partial(session.run, plan), not plan.empty)
+        installer_update = self._check_plan(session, plan, tracker)
+        if self.options.plan_only:
+            admission_warning = pod_admission.predict(session, plan)
+            if admission_warning:
+                self.report.warn(admission_warning)
+        if plan.empty:
+            proposal = Proposal(plan, run=None, needs_confirmation=False)
+        else:
+            proposal = Proposal(plan, run=partial(session.run, plan), update=installer_update)
+        return self.confirm_and_run(session, proposal, tracker, committer)
+
+    def _check_plan(self, session: Runner, plan: AnyPlan, tracker: Tracker | None) -> Update | None:
+        """Check that ``plan`` can run, and return its effect on the installer that built the cluster.
+
+        If the plan is not going to run, an InputError is only a warning.
+        """
         try:
             session.check(plan)
-            proposal = proposal._replace(update=tracker.planned() if tracker and not plan.empty else None)
+            if tracker and not plan.empty:
+                return tracker.planned()
         except InputError as e:
-            if not self.command.plan_only and not plan.empty:
+            will_run = not self.options.plan_only and not plan.empty
+            if will_run:
                 raise
-            self.command.warn(e.message)
-        if self.command.plan_only and (warning := pod_admission.predict(session, plan)):
-            self.command.warn(warning)
-        return self.confirm_and_run(session, proposal, tracker, committer)
+            self.report.warn(e.message)
+        return None
 
     def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
         tracker, committer = self.check_inventory(session, plan)
-        proposal = Proposal(plan, partial(session.run, plan), not plan.empty)
-        try:
-            proposal = proposal._replace(update=tracker.planned() if tracker else None)
-        except InputError as e:
-            # No reason to leave a change incomplete: the lines are printed at the end.
-            self.command.warn(e.message)
+        proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)
+        if tracker:
+            try:
+                proposal = proposal._replace(update=tracker.planned())
+            except InputError as e:
+                # No reason to leave a change incomplete: the lines for the installer are printed at the end.
+                self.report.warn(e.message)
         return self.confirm_and_run(session, proposal, tracker, committer)
 
     def check_inventory(self, session: Runner, plan: AnyPlan) -> tuple[Tracker | None, Committer | None]:
-        """Refuse an inventory that is out of date or cannot be committed; return the observers that record the run."""
+        """Refuse an inventory that is out of date or cannot be committed; return the observers that record the run.
+
+        The tracker is for the inventory of the installer that built the cluster, the committer for --commit.
+        """
         same_cluster.must_match(session.cluster, plan)
         if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
+            # scaler does not change the inventory of a managed cluster.
             return None, None
         checkout.must_be_current(session, plan)
-        committer = Committer(session.cluster, plan) if self.command.commit else None
-        for warning in committer.warnings() if committer else ():
-            self.command.warn(warning)
+        committer = None
+        if self.options.commit:
+            committer = Committer(session.cluster, plan)
+            for warning in committer.warnings():
+                self.report.warn(warning)
         tool = installer.tool_of(session.cluster)
-        return Tracker(session, plan, tool) if tool else None, committer
+        tracker = Tracker(session, plan, tool) if tool else None
+        return tracker, committer
 
     def check_digest(self, session: Runner, proposal: Proposal) -> None:
-        """Compute the digest of the first plan for --plan and --expect; show and refuse a plan that is not expected."""
-        command, plan = self.command, proposal.plan
-        if self.first_plan or not (command.plan_only or command.expect):
+        """Report the digest of the first plan for --plan and --expect; show and refuse a plan that is not expected."""
+        expected = self.options.expect
+        is_later_plan = self.first_plan is not None
+        if is_later_plan or not (self.options.plan_only or expected):
             return
+        digest = self._digest_of(session, proposal)
+        if expected and digest != expected:
+            self.report.digest = PlanDigest(digest, is_expected=False, is_for_review=True)
+            self.report.unexpected_plan = proposal.plan
+            self.report.confirmed_plan = None
+            self.show(session, proposal)
+            raise _plan_changed_error(session.name, proposal, digest, expected)
+        self.report.digest = PlanDigest(digest, is_expected=digest == expected, is_for_review=self.options.plan_only)
+
+    def _digest_of(self, session: Runner, proposal: Proposal) -> str:
+        """Return the digest of the proposed plan; it also covers the identities of its hosts and scaler's version."""
+        plan = proposal.plan
         facts = read_identities(session, plan) | {"scaler": __version__, "actions": proposal.actions}
         if isinstance(plan, Plan) and plan.candidates:
-            facts |= {"later options": self.later_options, "prepare": command.prepare}
-        command.digest = digest_of(session.cluster, plan, facts)
-        if command.expect and command.expect != command.digest:
-            command.unexpected_plan, command.confirmed_plan = plan, None
-            self.show(session, proposal)
-            raise PlanChangedError(
-                f"the plan for cluster {session.name} has the digest {command.digest}, not {command.expect}"
-                f"{'' if proposal.needs_confirmation else ', and has nothing to do'}; nothing was changed",
-                hint="review the new plan and the inventory's changes, "
-                f"then run the same command with --expect {command.digest}"
-                if proposal.needs_confirmation
-                else "check the names in the command, and whether the change is done already: scaler runs list",
-            )
+            # Later plans may use the candidates without another confirmation, so their options count too.
+            facts |= {"later options": self.later_options, "prepare": self.options.prepare}
+        return digest_of(session.cluster, plan, facts)
 
     def confirm_and_run(
         self, session: Runner, proposal: Proposal, tracker: Tracker | None = None, committer: Committer | None = None
     ) -> Outcome | None:
         """Show, confirm and run ``proposal``; however the run ends, the inventories are updated and committed."""
-        command, subject = self.command, (proposal.plan, proposal.actions) if proposal.actions else proposal.plan
         self.check_digest(session, proposal)
-        if subject != command.confirmed_plan:
-            self.show(session, proposal)
-            if proposal.needs_confirmation and not command.plan_only and not self.first_plan:
-                _must_be_possible(proposal.plan)
-                self.confirm()
-                command.confirmed_plan = subject
-        if command.plan_only:
-            command.installer = update = proposal.update
-            command.warnings += [f"{update.name}: {update.text}"] if update else []
+        self._show_and_confirm(session, proposal)
+        if self.options.plan_only:
+            self._report_planned_update(proposal.update)
             return None
-        observers: list[Observer] = [*(each for each in (tracker, committer) if each), self.new_observer()]
+        observers: list[Observer] = [observer for observer in (tracker, committer) if observer]
+        observers.append(self.new_observer())
         try:
             outcome = proposal.run(observers) if proposal.run else None
         finally:
-            self._record(tracker, committer)
-        if isinstance(proposal.plan, Plan):
-            self.first_plan = self.first_plan or proposal.plan
+            if tracker:
+                self._update_installer(tracker)
+            if committer:
+                self._commit(committer)
+        if self.first_plan is None and isinstance(proposal.plan, Plan):
+            self.first_plan = proposal.plan
         return outcome
 
-    def _record(self, tracker: Tracker | None, committer: Committer | None) -> None:
-        """Update the installer's inventory, then commit; the result has the installer's lines of all rounds."""
-        command = self.command
-        if update := tracker.finish() if tracker else None:
-            earlier = command.installer.lines if command.installer and self.first_plan else ()
-            command.installer = update.model_copy(update={"lines": earlier + update.lines})
+    def _show_and_confirm(self, session: Runner, proposal: Proposal) -> None:
+        """Print the plan, and prompt for confirmation if it is the command's first plan and is going to run."""
+        proposed = (proposal.plan, proposal.actions)
+        if proposed == self._confirmed:
+            # The command has planned again, with the same result.
+            return
+        self.show(session, proposal)
+        is_later_plan = self.first_plan is not None
+        if self.options.plan_only or is_later_plan or not proposal.needs_confirmation:
+            return
+        _must_be_possible(proposal.plan)
+        self.confirm()
+        self._confirmed = proposed
+        self.report.confirmed_plan = proposal.plan
+
+    def _report_planned_update(self, update: Update | None) -> None:
+        """Add the plan's effect on the installer that built the cluster to the result of --plan."""
+        self.report.installer = update
+        if update:
+            # Not with warn(): the text was printed with the plan already.
+            self.report.warnings.append(f"{update.name}: {update.text}")
+
+    def _update_installer(self, tracker: Tracker) -> None:
+        """Update the inventory of the installer that built the cluster; report its lines of all runs of the command."""
+        update = tracker.finish()
+        if not update:
+            return
+        earlier_update = self.report.installer
+        if earlier_update and self.first_plan:
+            update = update.model_copy(update={"lines": earlier_update.lines + update.lines})
+        self.report.installer = update
+
+    def _commit(self, committer: Committer) -> None:
+        """Commit the inventory; a failure is kept for the report, so that it does not hide the run's result."""
         try:
-            command.committed = (committer.commit() if committer else "") or command.committed
+            commit_id = committer.commit()
         except ScalerError as e:
-            command.commit_error = e
+            self.report.commit_error = e
+            return
+        if commit_id:
+            self.report.committed = commit_id
 
     def _repeat_if_stale(self, attempt: Callable[[], T]) -> T:
         """Call ``attempt``, and again if another run changed the cluster between its planning and its run."""
 
-        def report_retry(_: int) -> float:
-            self.command.say("another run changed the cluster meanwhile: planning again")
+        def report_retry(_attempt: int) -> float:
+            """Report the next attempt, and return the seconds to wait before it."""
+            self.report.say("another run changed the cluster meanwhile: planning again")
             return 0
 
         return retry(
@@ -320,52 +430,106 @@ class Change:
             pause=report_retry,
         )
 
-    def _locked(
-        self, cluster: Cluster | CloudCluster, doing: str, act: Callable[[Any], T], *, of_a_run: bool = False
-    ) -> T:
-        """Hold the lock on this machine, connect, warn of other runs, and call ``act`` with the session."""
-        command = self.command
-        with lock_for(command, cluster.name, doing), ExitStack() as stack:
-            if isinstance(cluster, CloudCluster):
-                session: sessions.Session | cloud_session.CloudSession = cloud_session.CloudSession(cluster)
-                # The last run may have left the rebalancing of zones suspended, although it is finished.
-                session.begin_planning(newest=1)
-            else:
-                session = stack.enter_context(sessions.changing(cluster))
-                stack.enter_context(checkout.explaining_refusals(session))
-                session.prepare = command.prepare
-                for warning in session.warnings:
-                    command.warn(warning)
-            if not of_a_run:
-                warn_of_unfinished(command, cluster.name)
-            if session.has_api:
-                _warn_of_unshared(command, session)
-            if other := session.other:
-                command.warn(f"another run is changing cluster {session.name}: {other.describe(session.clock.now())}")
-            return act(session)
+    def _open_any(self, cluster: Cluster | CloudCluster, doing: str) -> AbstractContextManager[Runner]:
+        """Lock a cluster of any kind, and provide its session for planning."""
+        if isinstance(cluster, CloudCluster):
+            return self._open_managed(cluster, doing)
+        return self._open_self_managed(cluster, doing)
+
+    @contextmanager
+    def _open_managed(self, cluster: CloudCluster, doing: str) -> Iterator[cloud_session.CloudSession]:
+        """Lock a managed cluster, and provide its session for planning."""
+        with self._lock(cluster.name, doing):
+            session = cloud_session.CloudSession(cluster)
+            # The last run may have left the rebalancing of zones suspended, although it is finished.
+            session.begin_planning(newest=1)
+            yield session
+
+    @contextmanager
+    def _open_self_managed(self, cluster: Cluster, doing: str) -> Iterator[sessions.Session]:
+        """Lock a self-managed cluster, report the warnings about its hosts, and provide its session for planning."""
+        with (
+            self._lock_and_connect(cluster, doing, sessions.changing) as session,
+            checkout.explaining_refusals(session),
+        ):
+            for warning in session.warnings:
+                self.report.warn(warning)
+            yield session
+
+    @contextmanager
+    def _lock_and_connect(
+        self, cluster: Cluster, doing: str, connect: Callable[[Cluster], AbstractContextManager[sessions.Session]]
+    ) -> Iterator[sessions.Session]:
+        """Hold the cluster's lock, and provide the session from ``connect``, with the option --prepare."""
+        with self._lock(cluster.name, doing), connect(cluster) as session:
+            session.prepare = self.options.prepare
+            yield session
+
+    def _lock(self, cluster: str, doing: str) -> AbstractContextManager[None]:
+        """Return the cluster's lock on this machine; --plan blocks nobody, but is refused while a change holds it."""
+        if self.options.plan_only and not lock.inspect(cluster):
+            return nullcontext()
+        return lock.locked(cluster, doing)
+
+    def _warn_of_unfinished(self, cluster: str) -> None:
+        """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
+        if warning := history.unfinished_warning(cluster):
+            self.report.say(f"warning: {warning}")
+
+    def _warn_of_other_machines(self, session: Runner) -> None:
+        """Warn if the runs of other machines cannot be read, or if another run is changing the cluster now."""
+        if session.has_api:
+            _warn_of_unshared(self.report, session)
+        if other_run := session.other:
+            description = other_run.describe(session.clock.now())
+            self.report.warn(f"another run is changing cluster {session.name}: {description}")
 
 
-def lock_for(command: ChangeCommand, cluster: str, doing: str) -> AbstractContextManager[None]:
-    """Return the cluster's lock on this machine; --plan blocks nobody, but is refused while a change holds the lock."""
-    return nullcontext() if command.plan_only and not lock.inspect(cluster) else lock.locked(cluster, doing)
-
-
-def read_runs(command: ChangeCommand, session: Runner) -> list[history.Run]:
+def read_runs(report: ChangeReport, session: Runner) -> list[history.Run]:
     """Return the runs of all machines, and warn if some may be missing."""
     runs = session.all_runs()
-    _warn_of_unshared(command, session)
+    _warn_of_unshared(report, session)
     return runs
 
 
-def warn_of_unfinished(command: ChangeCommand, cluster: str) -> None:
-    """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
-    if incomplete := history.unfinished_warning(cluster):
-        command.say(f"warning: {incomplete}")
+def _warn_of_unshared(report: ChangeReport, session: Runner) -> None:
+    """Report, once, a problem with the journals that machines share through the cluster."""
+    if not session.shared:
+        return
+    warning = session.shared.warning
+    if warning and warning not in report.warnings:
+        report.warn(warning)
 
 
-def _warn_of_unshared(command: ChangeCommand, session: Runner) -> None:
-    if session.shared and session.shared.warning and session.shared.warning not in command.warnings:
-        command.warn(session.shared.warning)
+def _limit_to_confirmed_hosts(plan: AnyPlan, confirmed: Plan) -> AnyPlan:
+    """Return a later ``plan`` with only the file sources and DNS nodes that the ``confirmed`` plan named.
+
+    Raises GuardError if it would change a host that the confirmed plan did not name.
+    """
+    unconfirmed = {host.name for host in plan.hosts} - confirmed.named_hosts
+    if unconfirmed:
+        raise GuardError(
+            f"not changed, since the confirmed plan did not name them: {', '.join(sorted(unconfirmed))}",
+            hint="run the same command again",
+        )
+    if not isinstance(plan, Plan):
+        return plan
+    allowed_sources = {*confirmed.named_hosts, *confirmed.file_sources.values()}
+    plan = plan.with_sources_among(allowed_sources)
+    allowed_dns_nodes = {*confirmed.named_hosts, *confirmed.dns_nodes}
+    dns_nodes = tuple(name for name in plan.dns_nodes if name in allowed_dns_nodes)
+    return plan.model_copy(update={"dns_nodes": dns_nodes})
+
+
+def _plan_changed_error(cluster: str, proposal: Proposal, digest: str, expected: str) -> PlanChangedError:
+    """Return the error for a plan whose ``digest`` is not the one that --expect names."""
+    message = f"the plan for cluster {cluster} has the digest {digest}, not {expected}"
+    if proposal.needs_confirmation:
+        hint = f"review the new plan and the inventory's changes, then run the same command with --expect {digest}"
+    else:
+        message += ", and has nothing to do"
+        hint = "check the names in the command, and whether the change is done already: scaler runs list"
+    return PlanChangedError(f"{message}; nothing was changed", hint=hint)
 
 
 def _must_be_possible(plan: AnyPlan) -> None:
@@ -374,6 +538,7 @@ def _must_be_possible(plan: AnyPlan) -> None:
     try:
         pwd.getpwuid(os.getuid())
     except KeyError:
+        # The plan of a managed cluster is no Plan, and needs no ssh.
         if isinstance(plan, Plan):
             raise InputError(
                 f"ssh does not work for user {os.getuid()}, who has no entry in /etc/passwd",

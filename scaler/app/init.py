@@ -6,8 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
-from scaler.app import session as sessions
-from scaler.app.change import Change, Proposal, lock_for, warn_of_unfinished
+from scaler.app.change import Change, Proposal
 from scaler.app.inventory.networks import must_be_supported
 from scaler.app.load_balancers.checks import check_router_id
 from scaler.drivers import cni
@@ -43,18 +42,18 @@ _NEXT = (
 
 def create(change: Change, cluster: Cluster, *, prompts: bool) -> tuple[Plan, Outcome | None]:
     """Plan and create ``cluster``. It has no Lease yet, so the hosts are checked again if the change ``prompts``."""
-    with lock_for(change.command, cluster.name, "init"), sessions.opened(cluster) as session:
-        session.prepare = change.command.prepare
-        session.require_known_hosts()
-        warn_of_unfinished(change.command, cluster.name)
-        plan = prepare(session, progress=change.command.say)
+
+    def plan_and_run(session: Session) -> tuple[Plan, Outcome | None]:
+        plan = prepare(session, progress=change.report.say)
 
         def run(observers: Sequence[Observer]) -> Outcome:
             if prompts:
-                must_be_new(session, plan, progress=change.command.say)
+                must_be_new(session, plan, progress=change.report.say)
             return session.run(plan, observers)
 
         return plan, change.confirm_and_run(session, Proposal(plan, run))
+
+    return change.on_new_cluster(cluster, "init", plan_and_run)
 
 
 def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:

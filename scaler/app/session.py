@@ -13,6 +13,7 @@ from scaler.app import addresses, host_checks
 from scaler.app.certs import last_seen
 from scaler.app.control_plane import balancer_checks, balancer_files
 from scaler.app.inventories import argument, place_of, read_managed
+from scaler.app.load_balancers import moves
 from scaler.app.workers.failed_joins import JoinRecorder
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -32,7 +33,6 @@ from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
 from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose
-from scaler.maintenance.endpoint import unfinished
 from scaler.model.clouds import CloudCluster
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
@@ -223,8 +223,8 @@ class Session(Runner):
         """
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
-            if unfinished.is_affected(plan):
-                unfinished.must_allow(self.context(plan), self.ssh, self.checked)
+            if moves.is_affected(plan):
+                moves.must_allow(self.context(plan), self.ssh, self.checked)
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
             hooks.check_programs(plan, self.cluster)
             inventory_steps.check_removals(plan, self.cluster)
@@ -241,7 +241,7 @@ class Session(Runner):
             return super().run(plan, observers)
         joins = JoinRecorder(plan)
         outcome = super().run(plan, [*observers, joins])
-        if plan.renewal:
+        if plan.kind.renews_certificates:
             last_seen.forget(self.cluster, set(outcome.succeeded) - outcome.later.keys())
         return joins.record(self.kube, outcome)
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format
+from scaler.cli.options import ClusterFlags, Format
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import AbortedError, InputError, PreflightError
 
@@ -41,7 +41,7 @@ Then: scaler status --cluster prod"""
 
 
 def trust(
-    cluster: Cluster,
+    *,
     host: Annotated[
         list[str],
         typer.Argument(
@@ -63,20 +63,20 @@ def trust(
     port: Annotated[
         int | None, typer.Option(metavar="PORT", help="SSH port, if HOST is not in the inventory. Default: 22.")
     ] = None,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Add the SSH keys of hosts to known_hosts, or show them.
 
     scaler connects only to hosts whose key is in that file of the cluster. Keys are added by fingerprint, or
     from another known_hosts.
     """
-    with reporting("trust", output) as report:
+    with reporting("trust", flags.output) as report:
         from scaler.app import trust as use_case
         from scaler.app.session import read_cluster
 
         if fingerprint and (known_hosts or not host):
             raise InputError("--fingerprint needs HOST, and goes without --known-hosts")
-        known = read_cluster(cluster)
+        known = read_cluster(flags.cluster)
         chosen = use_case.targets(known, host, port)
         if known_hosts:
             keys = use_case.import_keys(known, chosen, known_hosts.expanduser())
@@ -100,18 +100,18 @@ def trust(
                 options = " ".join(f"--fingerprint {each['fingerprint']}" for each in listed)
                 options += f" --port {port}" if port else ""
                 typer.echo("compare with the hosts' own keys. If all are the same:")
-                typer.echo(f"scaler trust {names} --cluster {shlex.quote(cluster)} {options}")
+                typer.echo(f"scaler trust {names} --cluster {shlex.quote(flags.cluster)} {options}")
 
         report.result(data, show, keys.error)
 
 
 def kubeconfig(
-    cluster: Cluster,
+    *,
     file: Annotated[
         Path | None,
         typer.Option("--file", "-f", help="Write it to this new file, with mode 0600, instead of printing it."),
     ] = None,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Print the kubeconfig of the cluster's administrator.
 
@@ -120,11 +120,11 @@ def kubeconfig(
 
     Exit code 0: printed or written. 3: there is no kubeconfig, or the file exists with other content.
     """
-    with reporting("kubeconfig", output) as report:
+    with reporting("kubeconfig", flags.output) as report:
         from scaler.app import kubeconfig as use_case
         from scaler.app.session import read_any
 
-        found, warnings = use_case.export(read_any(cluster))
+        found, warnings = use_case.export(read_any(flags.cluster))
         for warning in warnings:
             report.say(f"warning: {warning}")
         path = None if file is None or file == Path("-") else file.expanduser().absolute()

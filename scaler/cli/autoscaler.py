@@ -2,28 +2,44 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import AllowUntested, Cluster, EmptyDir, Force, Format, PlanOnly, Timeout, command_group
+from scaler.cli.flag_groups import Without
+from scaler.cli.options import AllowUntested, BasicDrainFlags, ClusterFlags, DrainFlags, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
     from scaler.autoscaler.server import ServerOptions
 
-Listen = Annotated[str, typer.Option(metavar="ADDRESS:PORT", help="Address for the Cluster Autoscaler.")]
-Cert = Annotated[Path | None, typer.Option(help="The server's certificate, PEM.")]
-Key = Annotated[Path | None, typer.Option(help="Its private key, PEM.")]
-ClientCa = Annotated[Path | None, typer.Option("--client-ca", help="CA of the client certificates, PEM.")]
-Metrics = Annotated[
-    str,
-    typer.Option(
-        "--metrics-listen", metavar="ADDRESS:PORT", help="Address for metrics and health checks; none by default."
-    ),
-]
+
+_DrainFlags = Annotated[BasicDrainFlags, Without("allow_pending")]
+
+
+@dataclass(frozen=True)
+class _ServerFlags:
+    """The addresses and certificates of the server."""
+
+    listen: Annotated[str, typer.Option(metavar="ADDRESS:PORT", help="Address for the Cluster Autoscaler.")] = (
+        "127.0.0.1:8086"
+    )
+    cert: Annotated[Path | None, typer.Option(help="The server's certificate, PEM.")] = None
+    key: Annotated[Path | None, typer.Option(help="Its private key, PEM.")] = None
+    client_ca: Annotated[Path | None, typer.Option("--client-ca", help="CA of the client certificates, PEM.")] = None
+    insecure_loopback: Annotated[
+        bool, typer.Option("--insecure-loopback", help="Serve without TLS, on 127.0.0.1 or ::1 only.")
+    ] = False
+    metrics_listen: Annotated[
+        str,
+        typer.Option(
+            "--metrics-listen", metavar="ADDRESS:PORT", help="Address for metrics and health checks; none by default."
+        ),
+    ] = ""
+
 
 commands = command_group("autoscaler", "Run the externalgrpc provider for Cluster Autoscaler.")
 
@@ -34,23 +50,9 @@ scaler autoscaler serve --cluster prod --listen 10.0.0.5:8086 --cert server.crt 
 scaler autoscaler serve --cluster lab --insecure-loopback --metrics-listen 127.0.0.1:8087"""
 
 
-Insecure = Annotated[bool, typer.Option("--insecure-loopback", help="Serve without TLS, on 127.0.0.1 or ::1 only.")]
-
-
 @commands.command(epilog=_SERVE, no_args_is_help=True)
 def serve(
-    cluster: Cluster,
-    listen: Listen = "127.0.0.1:8086",
-    cert: Cert = None,
-    key: Key = None,
-    client_ca: ClientCa = None,
-    insecure_loopback: Insecure = False,
-    metrics_listen: Metrics = "",
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_untested: AllowUntested = False,
-    output: Format = Output.text,
+    *, server_flags: _ServerFlags, drain_flags: _DrainFlags, allow_untested: AllowUntested = False, flags: ClusterFlags
 ) -> None:
     """Serve the provider until it gets a signal.
 
@@ -59,16 +61,13 @@ def serve(
     Exit code 0: stopped cleanly by a signal. 3: an option, a certificate or the inventory is wrong. 6: another server
     of the cluster runs on this machine.
     """
-    with reporting("autoscaler serve", output) as report:
+    with reporting("autoscaler serve", flags.output) as report:
         from scaler.app.session import read_cluster
         from scaler.autoscaler import server as use_case
 
-        drain = (timeout, force, delete_emptydir_data)
-        how = _server_options(
-            listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback
-        )._replace(allow_untested=allow_untested)
-        known = read_cluster(cluster)
-        use_case.serve(cluster, known, how, report.say)
+        how = _server_options(server_flags, drain_flags, allow_untested=allow_untested)
+        known = read_cluster(flags.cluster)
+        use_case.serve(flags.cluster, known, how, report.say)
         report.result({"cluster": known.name}, lambda: None)
 
 
@@ -81,22 +80,15 @@ scaler autoscaler install --cluster prod --insecure-loopback --plan"""
 
 @commands.command(epilog=_INSTALL, no_args_is_help=True)
 def install(
-    cluster: Cluster,
-    listen: Listen = "127.0.0.1:8086",
-    cert: Cert = None,
-    key: Key = None,
-    client_ca: ClientCa = None,
-    insecure_loopback: Insecure = False,
-    metrics_listen: Metrics = "",
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
+    *,
+    server_flags: _ServerFlags,
+    drain_flags: _DrainFlags,
     user: Annotated[str, typer.Option("--as", "--user", metavar="USER", help="User that runs the service.")] = "",
     directory: Annotated[Path, typer.Option(help="Directory of the systemd units.")] = Path("/etc/systemd/system"),
     now: Annotated[bool, typer.Option("--now", help="Enable and start the service.")] = False,
     allow_untested: AllowUntested = False,
     plan: PlanOnly = False,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Install the provider as a systemd service.
 
@@ -104,15 +96,12 @@ def install(
 
     Exit code 0: it is written. 3: an option, a certificate or the inventory is wrong.
     """
-    with reporting("autoscaler install", output) as report:
+    with reporting("autoscaler install", flags.output) as report:
         from scaler.app.session import read_cluster
         from scaler.autoscaler import install as use_case
 
-        drain = (timeout, force, delete_emptydir_data)
-        how = _server_options(
-            listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback
-        )._replace(allow_untested=allow_untested)
-        unit = use_case.unit(read_cluster(cluster), how, user=user, directory=directory)
+        how = _server_options(server_flags, drain_flags, allow_untested=allow_untested)
+        unit = use_case.unit(read_cluster(flags.cluster), how, user=user, directory=directory)
         if not plan:
             use_case.install(unit, now=now)
         data = {
@@ -147,26 +136,20 @@ def certificates(
         report.result({"files": files}, lambda: typer.echo("\n".join(files)))
 
 
-def _server_options(
-    listen: str,
-    files: tuple[Path | None, Path | None, Path | None],
-    metrics: str,
-    drain: tuple[str, bool, bool],
-    *,
-    insecure_loopback: bool,
-) -> ServerOptions:
+def _server_options(flags: _ServerFlags, drain_flags: DrainFlags, *, allow_untested: bool) -> ServerOptions:
     """Return the settings of the server, from the options that serve and install share."""
     _require_grpc()
     from scaler.autoscaler import server as use_case
     from scaler.autoscaler.worker import DrainOptions
     from scaler.model.durations import of_option
 
-    of_option("--timeout", drain[0])
-    where = use_case.parse_endpoint(listen, "--listen")
-    metrics_at = use_case.parse_endpoint(metrics, "--metrics-listen") if metrics else None
-    given = dict(zip(("--cert", "--key", "--client-ca"), files, strict=True))
-    certificates = use_case.certificates(given, where, insecure_loopback=insecure_loopback)
-    return use_case.ServerOptions(where, certificates, metrics_at, DrainOptions(*drain))
+    of_option("--timeout", drain_flags.timeout)
+    drain = DrainOptions(drain_flags.timeout, drain_flags.force, drain_flags.delete_emptydir_data)
+    listen = use_case.parse_endpoint(flags.listen, "--listen")
+    metrics = use_case.parse_endpoint(flags.metrics_listen, "--metrics-listen") if flags.metrics_listen else None
+    files = {"--cert": flags.cert, "--key": flags.key, "--client-ca": flags.client_ca}
+    certificates = use_case.certificates(files, listen, insecure_loopback=flags.insecure_loopback)
+    return use_case.ServerOptions(listen, certificates, metrics, drain, allow_untested)
 
 
 def _require_grpc() -> None:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import shlex
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Expect, Format, PlanOnly, Verbose, Yes, command_group
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_of
+from scaler.cli.flag_groups import Without
+from scaler.cli.options import BasicChangeFlags, ClusterFlags, command_group
+from scaler.cli.output.report import reporting
+from scaler.cli.run_change import changing
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
@@ -45,12 +47,12 @@ commands = command_group("certs", "List and renew certificates.")
 
 @commands.command("list", epilog=_LIST)
 def list_certificates(
-    cluster: Cluster,
+    *,
     hosts: Hosts = None,
     verbose: Annotated[
         bool, typer.Option("--verbose", "-v", help="A row for each host, with serial number and subject.")
     ] = False,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """List every certificate with its end.
 
@@ -59,19 +61,19 @@ def list_certificates(
 
     Exit code 0: none has expired. 4: one has. 2: a host was not read.
     """
-    with reporting("certs list", output, verbose=verbose) as report:
+    with reporting("certs list", flags.output, verbose=verbose) as report:
         from scaler.app.certs import listing
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import certs_view
 
-        with opened(read_cluster(cluster)) as session:
+        with opened(read_cluster(flags.cluster)) as session:
             found = listing.collect(session, hosts or (), report.say)
         report.result(certs_view.data(found), partial(certs_view.show, found, verbose=verbose), listing.error(found))
 
 
 @commands.command(epilog=_RENEW)
 def renew(
-    cluster: Cluster,
+    *,
     hosts: Hosts = None,
     within: Annotated[str, typer.Option(metavar="DURATION", help="Renew what ends within this time.")] = "90d",
     everything: Annotated[bool, typer.Option("--all", help="Renew certificates whenever they end.")] = False,
@@ -82,11 +84,7 @@ def renew(
         bool,
         typer.Option("--allow-runtime-restart", help="Continue if a container runtime restarts too; pods can stop."),
     ] = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: BasicChangeFlags,
 ) -> None:
     """Renew certificates, also when they have expired.
 
@@ -99,11 +97,11 @@ def renew(
     Exit code 0: all that is due is renewed, or nothing is. 2: a certificate that ends soon had to be left, or a host
     that you named was not read.
     """
-    with reporting("certs renew", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("certs renew", flags) as command:
         from datetime import timedelta
 
         from scaler.cli.output import outcome
-        from scaler.maintenance.certs import planning as use_case
+        from scaler.maintenance.certs import planning
         from scaler.model.durations import of_option
 
         seconds = of_option("--within", within)
@@ -112,53 +110,51 @@ def renew(
         if seconds > timedelta(days=_LONGEST_DAYS).total_seconds():
             raise InputError(f"--within {within}: more than {_LONGEST_DAYS}d", hint="to renew all, use --all")
         words = [*(hosts or ()), *(["--all"] if everything else ["--within", within]), *["--ca"] * ca]
-        command = f"scaler certs renew {shlex.join(words)}"
+        command_line = f"scaler certs renew {shlex.join(words)}"
 
         def act(session: Session) -> None:
             allowed = session.cluster.hosts() if allow_runtime_restart else ()
-            options = use_case.RenewalOptions(
-                timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command
+            options = planning.RenewalOptions(
+                timedelta(seconds=seconds), everything, ca, runtime_restarts=allowed, command=command_line
             )
-            wanted = use_case.prepare(session, hosts or (), options, progress=report.say)
-            run = change_of(report).perform(session, wanted)
+            wanted = planning.prepare(session, hosts or (), options, progress=command.report.say)
+            run = command.change.perform(session, wanted)
             now = session.clock.now()
-            left = None if plan else use_case.error(wanted, options, session.cluster, now, named=bool(hosts))
-            show = partial(outcome.show, run, verbose=verbose)
-            report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}) or left)
+            left = None if flags.plan else planning.error(wanted, options, session.cluster, now, named=bool(hosts))
+            show = partial(outcome.show, run, verbose=flags.verbose)
+            command.report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}) or left)
 
-        change_of(report).on_hosts(cluster, " ".join(["certs renew", *(hosts or ())]), act)
+        command.change.on_hosts(flags.cluster, " ".join(["certs renew", *(hosts or ())]), act)
 
 
 @commands.command("approve", epilog="Example:\n\nscaler certs approve --cluster prod")
 def approve_requests(
-    cluster: Cluster,
-    plan: PlanOnly = False,
-    expect: Expect = None,
+    *,
     verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Name each request.")] = False,
-    output: Format = Output.text,
+    flags: Annotated[BasicChangeFlags, Without("yes", "verbose")],
 ) -> None:
     """Approve the kubelets' pending requests for serving certificates.
 
     Kubernetes never approves them, and without a valid certificate kubectl logs and exec fail on a node. A request is
     approved only if it comes from a node of the inventory, and has exactly that node's name and address.
     """
-    with reporting("certs approve", output, plan=plan, expect=expect, verbose=verbose) as report:
+    with changing("certs approve", replace(flags, verbose=verbose)) as command:
         from scaler.app.certs import serving
         from scaler.app.change import Proposal
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import requests_view
         from scaler.plan.plan import AnyPlan
 
-        with opened(read_cluster(cluster)) as session:
-            report.say("reading the certificate requests")
+        with opened(read_cluster(flags.cluster)) as session:
+            command.report.say("reading the certificate requests")
 
             def check(found: serving.ServingRequests) -> None:
                 # The nodes count, not the names of their requests: a waiting kubelet sends new requests.
                 hosts = tuple(host for name, host in session.cluster.hosts().items() if name in found.matching)
-                wanted = AnyPlan(change=report.command, cluster=session.name, hosts=hosts, steps=())
+                wanted = AnyPlan(change="certs approve", cluster=session.name, hosts=hosts, steps=())
                 show = partial(requests_view.show, found, plan_only=True, verbose=verbose)
-                change_of(report).check_digest(session, Proposal(wanted, None, bool(hosts), show=show))
+                command.change.check_digest(session, Proposal(wanted, None, bool(hosts), show=show))
 
-            found = serving.approve(session, plan_only=plan, check=check)
-        show = partial(requests_view.show, found, plan_only=plan, verbose=verbose)
-        report.result(requests_view.data(found, plan_only=plan), show)
+            found = serving.approve(session, plan_only=flags.plan, check=check)
+        show = partial(requests_view.show, found, plan_only=flags.plan, verbose=verbose)
+        command.report.result(requests_view.data(found, plan_only=flags.plan), show)

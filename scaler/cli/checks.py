@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, seconds_of
+from scaler.cli.options import ClusterFlags, Format, seconds_of
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -56,14 +56,14 @@ scaler lint --file kubelet.service --for 1.31"""
 
 
 def verify(
-    cluster: Cluster,
+    *,
     nodes: Nodes = [],  # noqa: B006 - never changed
     checks: Checks = "",
     skip: Skip = "",
     peers: Peers = [],  # noqa: B006 - never changed
     outside: Outside = [],  # noqa: B006 - never changed
     timeout: Timeout = None,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Test that nodes run workload.
 
@@ -71,7 +71,7 @@ def verify(
 
     Exit code 0: all checks passed or do not apply. 4: a check failed.
     """
-    with reporting("verify", output) as report:
+    with reporting("verify", flags.output) as report:
         from scaler.app import verify as use_case
         from scaler.app.session import any_opened, read_any
         from scaler.cli.output import verify_view
@@ -81,7 +81,7 @@ def verify(
             from scaler.gateways.timeouts import Exact
 
             wanted = wanted._replace(seconds=Exact(timeout))
-        with any_opened(read_any(cluster)) as session:
+        with any_opened(read_any(flags.cluster)) as session:
             done = use_case.verify(session, wanted, report.say)
             report.result(verify_view.data(done), lambda: verify_view.show(done), use_case.error(done))
 

@@ -9,41 +9,28 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
+from scaler.cli.flag_groups import Without
 from scaler.cli.options import (
     AllowEven,
-    AllowPending,
-    AllowUntested,
-    Cluster,
-    Commit,
-    DaemonSets,
+    BasicDrainFlags,
+    ChangeFlags,
+    ClusterFlags,
     Dead,
-    EmptyDir,
-    Expect,
-    Force,
-    Format,
+    DrainFlags,
     Hosts,
-    KeepCordon,
-    Key,
-    Name,
-    NodeIp,
+    InventoryChangeFlags,
+    NewHostFlags,
     Nodes,
-    PlanOnly,
-    Prepare,
-    SshPort,
-    Timeout,
-    User,
-    Verbose,
-    Yes,
-    drain_of,
-    host_by_address,
 )
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import carry_out, change_hosts, change_of, change_pools
+from scaler.cli.output.report import reporting
+from scaler.cli.run_change import ChangeCommand, changing
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from scaler.app.session import Session
     from scaler.engine.run import Outcome
-    from scaler.model import inventory
+    from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
 
 
@@ -87,26 +74,12 @@ _INIT = """Example: scaler init --cluster prod"""
 
 
 def add_master(
+    *,
     hosts: Hosts,
-    cluster: Cluster,
-    name: Name = "",
-    user: User = "",
-    port: SshPort = None,
-    key: Key = None,
-    node_ip: NodeIp = "",
+    host_flags: NewHostFlags,
     allow_even: AllowEven = False,
-    allow_untested: AllowUntested = False,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    prepare_hosts: Prepare = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    drain_flags: BasicDrainFlags,
+    flags: ChangeFlags,
 ) -> None:
     """Add masters to a cluster.
 
@@ -119,55 +92,48 @@ def add_master(
     """
     from scaler.app.inventories import read_managed
 
-    with reporting("add-master", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
-        report.prepare = prepare_hosts
-        report.allow_untested = allow_untested
-        managed = read_managed(cluster)
-        if managed is not None:
+    with changing("add-master", flags) as command:
+        managed = read_managed(flags.cluster)
+        if managed is None:
+            _add_master_hosts(command, hosts, host_flags, drain_flags, allow_even=allow_even)
+        else:
             from scaler.cloud import pools
 
-            change_pools(
-                report,
+            command.change_pools(
                 managed,
                 f"add-master {' '.join(hosts)}",
                 lambda session: pools.add_masters(session, hosts, allow_even=allow_even),
             )
-            return
-        # Code that connects to hosts is only imported if the cluster has hosts of its own.
-        from scaler.app.control_plane import add as use_case
-        from scaler.app.workers.add import choose
 
-        drain = drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending)
-        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
-        change_of(report).on_chosen_hosts(
-            cluster,
-            f"add-master {new.name if new else ' '.join(hosts)}",
-            lambda known: choose(known, hosts, new, to_be="master"),
-            lambda session, chosen: carry_out(
-                report,
-                session,
-                use_case.plan_masters(session, chosen, allow_even=allow_even, progress=report.say, drain=drain),
-            ),
-        )
+
+def _add_master_hosts(
+    command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, drain_flags: DrainFlags, *, allow_even: bool
+) -> None:
+    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or one address."""
+    from scaler.app.control_plane.add import plan_masters
+    from scaler.app.workers.add import choose
+
+    drain = drain_flags.to_drain()
+    new_host = host_flags.host_by_address(hosts)
+    host_names = new_host.name if new_host else " ".join(hosts)
+
+    def choose_hosts(cluster: Cluster) -> Sequence[Host]:
+        return choose(cluster, hosts, new_host, to_be="master")
+
+    def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
+        plan = plan_masters(session, chosen_hosts, allow_even=allow_even, progress=command.report.say, drain=drain)
+        command.carry_out(session, plan)
+
+    command.change.on_chosen_hosts(command.flags.cluster, f"add-master {host_names}", choose_hosts, plan_and_run)
 
 
 def remove_master(
+    *,
     nodes: Nodes,
-    cluster: Cluster,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    ignore_daemonsets: DaemonSets = True,
-    keep_cordon: KeepCordon = False,
+    drain_flags: Annotated[DrainFlags, Without("respect_annotations")],
     allow_even: AllowEven = False,
     dead: Dead = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: InventoryChangeFlags,
 ) -> None:
     """Remove masters from a cluster.
 
@@ -178,28 +144,18 @@ def remove_master(
     """
     from scaler.app.control_plane import remove as use_case
 
-    with reporting(
-        "remove-master", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit
-    ) as report:
-        drain = drain_of(
-            timeout,
-            force=force,
-            delete_emptydir_data=delete_emptydir_data,
-            allow_pending=allow_pending,
-            ignore_daemonsets=ignore_daemonsets,
-            keep_cordon=keep_cordon,
-        )
-        change_hosts(
-            report,
-            cluster,
+    with changing("remove-master", flags) as command:
+        drain = drain_flags.to_drain()
+        command.change_hosts(
             f"remove-master {' '.join(nodes)}",
             lambda session: use_case.plan_masters(
-                session, nodes, drain=drain, allow_even=allow_even, dead=dead, progress=report.say
+                session, nodes, drain=drain, allow_even=allow_even, dead=dead, progress=command.report.say
             ),
         )
 
 
 def replace_master(
+    *,
     old: Annotated[str, typer.Argument(metavar="OLD", help="The master to remove.", autocompletion=names.hosts)],
     new: Annotated[
         str,
@@ -207,27 +163,10 @@ def replace_master(
             metavar="HOST", help="The new master: a name in the inventory, or an address.", autocompletion=names.hosts
         ),
     ],
-    cluster: Cluster,
-    name: Name = "",
-    user: User = "",
-    port: SshPort = None,
-    key: Key = None,
-    node_ip: NodeIp = "",
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    ignore_daemonsets: DaemonSets = True,
-    keep_cordon: KeepCordon = False,
+    host_flags: NewHostFlags,
+    drain_flags: Annotated[DrainFlags, Without("respect_annotations")],
     dead: Dead = False,
-    allow_untested: AllowUntested = False,
-    prepare_hosts: Prepare = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: ChangeFlags,
 ) -> None:
     """Replace a master, for example a permanently lost one.
 
@@ -239,43 +178,19 @@ def replace_master(
     from scaler.app.control_plane import replace as use_case
     from scaler.app.workers.add import choose
 
-    with reporting(
-        "replace-master", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit
-    ) as report:
-        report.prepare = prepare_hosts
-        report.allow_untested = allow_untested
-        drain = drain_of(
-            timeout,
-            force=force,
-            delete_emptydir_data=delete_emptydir_data,
-            allow_pending=allow_pending,
-            ignore_daemonsets=ignore_daemonsets,
-            keep_cordon=keep_cordon,
-        )
+    with changing("replace-master", flags) as command:
+        drain = drain_flags.to_drain()
 
         def prepare(session: Session) -> Plan:
-            given = host_by_address([new], name=name, user=user, port=port, key=key, node_ip=node_ip)
+            given = host_flags.host_by_address([new])
             chosen = choose(session.cluster, [new], given, to_be="master")
-            return use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=report.say)
+            return use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=command.report.say)
 
-        change_hosts(report, cluster, f"replace-master {old} {new}", prepare)
+        command.change_hosts(f"replace-master {old} {new}", prepare)
 
 
 def add_etcd(
-    hosts: Hosts,
-    cluster: Cluster,
-    name: Name = "",
-    user: User = "",
-    port: SshPort = None,
-    key: Key = None,
-    node_ip: NodeIp = "",
-    allow_even: AllowEven = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    *, hosts: Hosts, host_flags: NewHostFlags, allow_even: AllowEven = False, flags: InventoryChangeFlags
 ) -> None:
     """Add members to an etcd cluster, one at a time.
 
@@ -288,29 +203,20 @@ def add_etcd(
     from scaler.app.control_plane import add as use_case
     from scaler.app.workers.add import choose
 
-    with reporting("add-etcd", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
-        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
-        change_of(report).on_chosen_hosts(
-            cluster,
+    with changing("add-etcd", flags) as command:
+        new = host_flags.host_by_address(hosts)
+        command.change.on_chosen_hosts(
+            flags.cluster,
             f"add-etcd {new.name if new else ' '.join(hosts)}",
             lambda known: choose(known, hosts, new, to_be="etcd member"),
-            lambda session, chosen: carry_out(
-                report, session, use_case.plan_members(session, chosen, allow_even=allow_even, progress=report.say)
+            lambda session, chosen: command.carry_out(
+                session, use_case.plan_members(session, chosen, allow_even=allow_even, progress=command.report.say)
             ),
         )
 
 
 def remove_etcd(
-    nodes: Nodes,
-    cluster: Cluster,
-    allow_even: AllowEven = False,
-    dead: Dead = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    *, nodes: Nodes, allow_even: AllowEven = False, dead: Dead = False, flags: InventoryChangeFlags
 ) -> None:
     """Remove members from an etcd cluster, one at a time.
 
@@ -321,34 +227,32 @@ def remove_etcd(
     """
     from scaler.app.control_plane import remove as use_case
 
-    with reporting("remove-etcd", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
-        change_hosts(
-            report,
-            cluster,
+    with changing("remove-etcd", flags) as command:
+        command.change_hosts(
             f"remove-etcd {' '.join(nodes)}",
             lambda session: use_case.plan_members(
-                session, nodes, allow_even=allow_even, dead=dead, progress=report.say
+                session, nodes, allow_even=allow_even, dead=dead, progress=command.report.say
             ),
         )
 
 
 def snapshot(
-    cluster: Cluster,
+    *,
     keep: Annotated[int, typer.Option(min=1, help="Number of this command's snapshots to keep.")] = 7,
     directory: Annotated[
         Path | None, typer.Option(help="Target directory; by default below the state directory.")
     ] = None,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Save a snapshot of etcd to this machine, and verify it.
 
     Exit code 0: saved. 7: no member answers. 8: the copy does not match the original.
     """
-    with reporting("snapshot", output) as report:
+    with reporting("snapshot", flags.output) as report:
         from scaler.app import snapshot as use_case
         from scaler.app.session import opened, read_cluster
 
-        known = read_cluster(cluster)
+        known = read_cluster(flags.cluster)
         with opened(known) as session:
             session.require_known_hosts()
             saved = use_case.take(session, directory, keep=keep, progress=report.say)
@@ -370,38 +274,29 @@ def snapshot(
         report.result(data, lambda: typer.echo(summary))
 
 
-def init(
-    cluster: Cluster,
-    prepare_hosts: Prepare = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
-) -> None:
+def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> None:
     """Create a cluster's first master from an inventory.
 
     Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
     """
-    with reporting("init", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("init", flags) as command:
         from scaler.app import init as use_case
         from scaler.app.session import read_cluster
-        from scaler.cli.output import outcome as outcome_view
+        from scaler.cli.output import outcome
 
-        known = read_cluster(cluster)
-        report.prepare = prepare_hosts
-        wanted, run = use_case.create(change_of(report), known, prompts=not yes)
-        error = outcome_view.error(run, {})
+        known = read_cluster(flags.cluster)
+        wanted, run = use_case.create(command.change, known, prompts=not flags.yes)
+        error = outcome.error(run, {})
         steps = _next_steps(known) if run and not error else []
         data = {
-            **outcome_view.data(wanted, run, {}),
+            **outcome.data(wanted, run, {}),
             "kubeconfig": str(known.settings.admin_kubeconfig),
             "next": steps,
         }
-        report.result(data, lambda: _show_init(run, known.settings.admin_kubeconfig, steps), error)
+        command.report.result(data, lambda: _show_init(run, known.settings.admin_kubeconfig, steps), error)
 
 
-def _next_steps(known: inventory.Cluster) -> list[str]:
+def _next_steps(known: Cluster) -> list[str]:
     workers = " ".join(host.name for host in known.workers) or "HOST"
     return ["scaler status", f"scaler add-node {workers}"]
 

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import typer
 
-from scaler.cli.options import Cluster, Expect, Format, PlanOnly, Verbose, Yes
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_hosts
+from scaler.cli.options import BasicChangeFlags
+from scaler.cli.run_change import changing
 
 _EXAMPLES = """Examples:
 
@@ -15,14 +14,7 @@ scaler defrag --cluster prod --plan
 scaler defrag --cluster prod --yes"""
 
 
-def defrag(
-    cluster: Cluster,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
-) -> None:
+def defrag(flags: BasicChangeFlags) -> None:
     """Free space in etcd, also when it is full.
 
     Defragment one member at a time, the leader last: those with at least 100 MiB of which 45% are unused, and those
@@ -31,10 +23,10 @@ def defrag(
     Exit code 0: done, or no member needs it. 4: etcd's version is unsafe, or a disk is too small. 5: etcd's quorum
     would be lost. 9: a step failed, or etcd is still full.
     """
-    with reporting("defrag", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("defrag", flags) as command:
         from scaler.maintenance.defrag.planning import prepare
 
-        change_hosts(report, cluster, "defrag", lambda session: prepare(session, progress=report.say))
+        command.change_hosts("defrag", lambda session: prepare(session, progress=command.report.say))
 
 
 def register(app: typer.Typer) -> None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Commit, Expect, Format, PlanOnly, Verbose, Yes
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_of
+from scaler.cli.options import InventoryChangeFlags
+from scaler.cli.run_change import changing
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
@@ -24,7 +24,7 @@ scaler set-endpoint --address api.example.com:6443 --cluster prod"""
 
 
 def set_endpoint(
-    cluster: Cluster,
+    *,
     vip: Annotated[
         str,
         typer.Option(metavar="ADDRESS", help="A free address for Keepalived, on the masters or on --loadbalancers."),
@@ -45,12 +45,7 @@ def set_endpoint(
         bool,
         typer.Option("--allow-runtime-restart", help="Continue if a container runtime restarts too; pods can stop."),
     ] = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: InventoryChangeFlags,
 ) -> None:
     """Move the cluster to a VIP or a load balancer.
 
@@ -59,25 +54,26 @@ def set_endpoint(
 
     A host that is off is named, and blocks nothing. Run the same command again to move it.
     """
-    with reporting("set-endpoint", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
+    with changing("set-endpoint", replace(flags, prepare=prepare)) as command:
         from scaler.cli.output import outcome
-        from scaler.maintenance.endpoint import planning as move
-        from scaler.maintenance.endpoint import target
+        from scaler.maintenance.endpoint import planning, target
 
-        options, report.prepare = target.parse(vip, loadbalancers or (), address), prepare
+        options = target.parse(vip, loadbalancers or (), address)
 
         def act(session: Session) -> None:
-            wanted = move.prepare(session, options, allow_runtime_restart=allow_runtime_restart, progress=report.say)
-            run = change_of(report).perform(session, wanted)
+            wanted = planning.prepare(
+                session, options, allow_runtime_restart=allow_runtime_restart, progress=command.report.say
+            )
+            run = command.change.perform(session, wanted)
 
             def show() -> None:
-                outcome.show(run, verbose=verbose)
+                outcome.show(run, verbose=flags.verbose)
                 if wanted.empty:
                     typer.echo(f"{session.cluster.settings.api_endpoint} is the endpoint already: nothing to do")
 
-            report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}))
+            command.report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}))
 
-        change_of(report).on_hosts(cluster, "set-endpoint", act)
+        command.change.on_hosts(flags.cluster, "set-endpoint", act)
 
 
 def register(app: typer.Typer) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import Cluster, Format, PlanOnly, Yes, assignments, command_group
+from scaler.cli.options import ClusterFlags, Format, PlanOnly, Yes, assignments, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
@@ -224,40 +224,40 @@ def _versions(known: Mapping[str, object], *, dns: bool) -> dict[str, object]:
 
 
 @commands.command("show", epilog="Example: scaler inventory show --cluster prod --output json")
-def show(cluster: Cluster, output: Format = Output.text) -> None:
+def show(flags: ClusterFlags) -> None:
     """Show what scaler understands of an inventory.
 
     These are hosts, groups, connections and variables, without secrets.
     Inventories of other tools, like kubespray, are shown as they are.
     """
-    with reporting("inventory show", output) as report:
+    with reporting("inventory show", flags.output) as report:
         from scaler.app.inventories import read_managed
         from scaler.app.inventory import show as use_case
         from scaler.app.inventory.check import inspect
         from scaler.cli.output import inventory_view
 
-        if managed := read_managed(cluster):
+        if managed := read_managed(flags.cluster):
             data = use_case.managed_variables(managed)
             report.result(data, partial(inventory_view.show, data, managed.settings))
             return
-        found = inspect(cluster)
+        found = inspect(flags.cluster)
         data, settings = use_case.data(found), found.cluster.settings if found.cluster else None
         error = all_mistakes(found.mistakes) if found.mistakes else None
         report.result(data, partial(inventory_view.show, data, settings), error)
 
 
 @commands.command("check", epilog="Example: scaler inventory check --cluster prod")
-def check(cluster: Cluster, output: Format = Output.text) -> None:
+def check(flags: ClusterFlags) -> None:
     """Report all mistakes in an inventory.
 
     This includes its jobs and the files that it names. No host is contacted.
     Exit code 0: no mistakes. 3: mistakes.
     """
-    with reporting("inventory check", output) as report:
+    with reporting("inventory check", flags.output) as report:
         from scaler.app.inventory import check as use_case
         from scaler.cli.output import inventory_view
 
-        checked = use_case.check(cluster, _check_jobs)
+        checked = use_case.check(flags.cluster, _check_jobs)
         data = {
             "mistakes": [{"message": each.message, "hint": each.hint} for each in checked.mistakes],
             "todo": [each._asdict() for each in checked.todo],
@@ -285,19 +285,19 @@ def _check_jobs(cluster: SelfManaged | CloudCluster) -> tuple[list[InputError], 
 
 
 @commands.command("digests", epilog="Example: scaler inventory digests --cluster prod")
-def digests(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: Format = Output.text) -> None:
+def digests(*, plan: PlanOnly = False, yes: Yes = False, flags: ClusterFlags) -> None:
     """Add the published digests of missing binaries to binaries.sha256. scaler installs only files with a digest.
 
     They come from dl.k8s.io and the projects' releases on GitHub, for the versions in the inventory.
     """
-    with reporting("inventory digests", output) as report:
+    with reporting("inventory digests", flags.output) as report:
         from scaler.app.inventory import digests as use_case
         from scaler.app.session import read_cluster
         from scaler.gateways.local import releases
 
-        known = read_cluster(cluster)
+        known = read_cluster(flags.cluster)
         wanted = use_case.find_missing(known)
-        if output is Output.text:
+        if flags.output is Output.text:
             typer.echo(f"{wanted.manifest}: {wanted.present} digests present, {len(wanted.published)} missing")
             for component, binaries in wanted.components():
                 names = ", ".join(binary.name for binary in binaries)

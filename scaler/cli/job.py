@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Commit, Format, PlanOnly, Verbose, command_group
-from scaler.cli.output.report import Output, reporting
+from scaler.cli.options import ClusterFlags, Commit, PlanOnly, Verbose, command_group
+from scaler.cli.output.report import reporting
 from scaler.errors import InputError, ScalerError
 
 if TYPE_CHECKING:
@@ -85,19 +85,19 @@ commands = command_group("job", "Schedule and run the jobs of a cluster.")
 
 
 @commands.command("list", epilog="Example: scaler job list --cluster prod")
-def list_jobs(cluster: Cluster, directory: Directory = None, output: Format = Output.text) -> None:
+def list_jobs(*, directory: Directory = None, flags: ClusterFlags) -> None:
     """List the jobs in the inventory's jobs.yaml.
 
     Show when each is due next, how it ended last, and whether its timer is missing or outdated.
     Nothing is contacted.
     """
-    with reporting("job list", output) as report:
+    with reporting("job list", flags.output) as report:
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import service
         from scaler.jobs.timers import compare
 
-        known, now = service.read(cluster), SystemClock().now()
+        known, now = service.read(flags.cluster), SystemClock().now()
         due = service.next_times_of(known, [each for each in known.jobs.named() if each.job.enabled], now, 1)
         timers = compare.states(known, now, directory)
         rows = [
@@ -110,32 +110,32 @@ def list_jobs(cluster: Cluster, directory: Directory = None, output: Format = Ou
 
 
 @commands.command(epilog="Example: scaler job show night-down --cluster prod")
-def show(name: Name, cluster: Cluster, output: Format = Output.text) -> None:
+def show(*, name: Name, flags: ClusterFlags) -> None:
     """Show a job: its command, guards and next times.
 
     Nothing is contacted.
     """
-    with reporting("job show", output) as report:
+    with reporting("job show", flags.output) as report:
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import service
 
-        known, now = service.read(cluster), SystemClock().now()
+        known, now = service.read(flags.cluster), SystemClock().now()
         data = jobs_view.details(known, known.find(name), now)
         report.result(data, lambda: jobs_view.show(data))
 
 
 @commands.command(epilog="Example: scaler job run night-down --cluster prod --plan")
 def run(
+    *,
     name: Name,
-    cluster: Cluster,
     scheduled: Annotated[
         bool, typer.Option("--scheduled", help="For timers: skip a job that is disabled, superseded, or repeated.")
     ] = False,
     plan: PlanOnly = False,
     commit: Commit = False,
     verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Run a job now, as its timer does.
 
@@ -144,7 +144,7 @@ def run(
 
     Exit code 0: done. 5: a guard refused. 30: the cluster was not free in time. 31: not now. Others: the action's own.
     """
-    with reporting("job run", output, verbose=verbose) as report:
+    with reporting("job run", flags.output, verbose=verbose) as report:
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
         from scaler.gateways.local.scaler_process import Commands
@@ -153,7 +153,7 @@ def run(
 
         clock = SystemClock()
         if plan:
-            known = service.read(cluster)
+            known = service.read(flags.cluster)
             named = known.find(name)
             found = preview.of(known, named, clock.now(), Commands(name))
             for warning in found.planned.get("warnings", ()):
@@ -161,24 +161,26 @@ def run(
             data = jobs_view.preview_data(known, named, found)
             report.result(data, lambda: jobs_view.show_preview(known, named, found, verbose=verbose), found.error)
             return
-        record = service.start(cluster, name, clock, Commands(name), report.say, scheduled=scheduled, commit=commit)
+        record = service.start(
+            flags.cluster, name, clock, Commands(name), report.say, scheduled=scheduled, commit=commit
+        )
         report.result(jobs_view.data(record), lambda: jobs_view.show_record(record), service.error(record))
 
 
 @commands.command(epilog="Example: scaler job notify --cluster prod")
-def notify(cluster: Cluster, name: OneOrAll = "", output: Format = Output.text) -> None:
+def notify(*, name: OneOrAll = "", flags: ClusterFlags) -> None:
     """Send a test notification to the targets of the jobs.
 
     No job runs, and nothing is recorded.
 
     Exit code 0: all targets accepted it. 1: one did not. 3: there is no target.
     """
-    with reporting("job notify", output) as report:
+    with reporting("job notify", flags.output) as report:
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import service
 
-        known = service.read(cluster)
+        known = service.read(flags.cluster)
         errors = service.send_test(known, name, SystemClock())
         failed = sum(map(bool, errors.values()))
         error = ScalerError(
@@ -189,22 +191,22 @@ def notify(cluster: Cluster, name: OneOrAll = "", output: Format = Output.text) 
 
 @commands.command("next", epilog="Example: scaler job next --cluster prod --count 5")
 def next_times(
-    cluster: Cluster,
+    *,
     name: OneOrAll = "",
     count: Annotated[int, typer.Option(min=1, max=100, help="Number of times of each job.")] = 3,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Show when jobs run next; without a name, also draw the coming week.
 
     Times outside a job's window, or on its skip_dates, are left out. The week has the size of each pool over time, and
     the jobs that collide. Nothing is contacted.
     """
-    with reporting("job next", output) as report:
+    with reporting("job next", flags.output) as report:
         from scaler.cli.output import jobs_view, week_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import service, week
 
-        known, now = service.read(cluster), SystemClock().now()
+        known, now = service.read(flags.cluster), SystemClock().now()
         chosen = [known.find(name)] if name else [each for each in known.jobs.named() if each.job.enabled]
         due = service.next_times_of(known, chosen, now, count)
         data = {"times": {job: [time.isoformat() for time in times] for job, times in due.items()}}
@@ -222,22 +224,22 @@ def next_times(
 
 @commands.command(epilog="Example: scaler job history night-down --cluster prod --count 5")
 def history(
-    cluster: Cluster,
+    *,
     name: OneOrAll = "",
     count: Annotated[int, typer.Option(min=1, help="Number of runs, the newest first.")] = 20,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Show how runs of jobs ended, the newest first. Nothing is contacted."""
-    with reporting("job history", output) as report:
+    with reporting("job history", flags.output) as report:
         from scaler.app.session import read_any
         from scaler.cli.output import jobs_view
         from scaler.jobs import history as job_history
         from scaler.jobs import service
 
-        known = read_any(cluster).name
+        known = read_any(flags.cluster).name
         names = job_history.jobs(known)
         if name and name not in names:
-            service.read(cluster).find(name)
+            service.read(flags.cluster).find(name)
         found = service.history(known, [name] if name else names)[:count]
         report.result(
             {"records": [jobs_view.data(each) for each in found]}, lambda: jobs_view.show_history(known, found)
@@ -246,7 +248,7 @@ def history(
 
 @commands.command(epilog=_INSTALL)
 def install(
-    cluster: Cluster,
+    *,
     user: Own = False,
     run_as: Annotated[
         str,
@@ -263,7 +265,7 @@ def install(
     remote: Remote = False,
     host_network: HostNetwork = None,
     plan: PlanOnly = False,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Install the jobs as systemd timers, or print them as CronJobs.
 
@@ -273,14 +275,14 @@ def install(
     Exit code 0: the timers are installed. 3: jobs.yaml is wrong, you may not write there, or another inventory has
     units under the same cluster_name.
     """
-    with reporting("job install", output) as report:
+    with reporting("job install", flags.output) as report:
         from scaler.app.service_user import find_user
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import service
         from scaler.jobs.timers import install as job_install
 
-        known = service.read(cluster)
+        known = service.read(flags.cluster)
         for_pods = any((image, namespace, repository, remote, host_network))
         # A user of that name keeps its timers.
         if run_as == Printed.cronjob and not printed and (for_pods or not _is_user(run_as)):
@@ -337,12 +339,12 @@ def _print_manifest(report: Report, known: ClusterJobs, options: CronJobOptions,
 
 @commands.command(epilog="Example: sudo scaler job uninstall --cluster prod")
 def uninstall(
-    cluster: Cluster,
+    *,
     user: Own = False,
     directory: Directory = None,
     moved_from: MovedFrom = None,
     plan: PlanOnly = False,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Stop and remove the systemd timers of the jobs.
 
@@ -350,16 +352,16 @@ def uninstall(
 
     Exit code 0: the timers are removed. 3: you may not write there.
     """
-    with reporting("job uninstall", output) as report:
+    with reporting("job uninstall", flags.output) as report:
         from scaler.app.inventories import directory_of
         from scaler.app.session import read_any
         from scaler.cli.output import jobs_view
         from scaler.jobs.timers import install as job_install
         from scaler.jobs.timers import installed
 
-        known = read_any(cluster).name
+        known = read_any(flags.cluster).name
         place, manager = _unit_directory(directory, user=user)
-        todo = job_install.removals(installed.own_files(known, directory_of(cluster), place, moved_from))
+        todo = job_install.removals(installed.own_files(known, directory_of(flags.cluster), place, moved_from))
         if not plan:
             todo = job_install.uninstall(todo, manager)
         report.result(jobs_view.unit_data(todo, plan=plan), lambda: jobs_view.show_units(todo, plan=plan))

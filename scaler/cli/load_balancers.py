@@ -2,29 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Annotated
 
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import (
-    Cluster,
-    Commit,
-    Expect,
-    Format,
-    Hosts,
-    Key,
-    Name,
-    NodeIp,
-    PlanOnly,
-    SshPort,
-    User,
-    Verbose,
-    Yes,
-    host_by_address,
-)
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import carry_out, change_hosts, change_of
+from scaler.cli.options import Hosts, InventoryChangeFlags, NewHostFlags
+from scaler.cli.run_change import changing
 
 _ADD = """Examples:
 
@@ -39,20 +24,11 @@ scaler remove-loadbalancer lb1 --cluster prod --dead --yes"""
 
 
 def add_loadbalancer(
+    *,
     hosts: Hosts,
-    cluster: Cluster,
-    name: Name = "",
-    user: User = "",
-    port: SshPort = None,
-    key: Key = None,
-    node_ip: NodeIp = "",
+    host_flags: NewHostFlags,
     prepare: Annotated[bool, typer.Option("--prepare", help="Install missing packages on the hosts.")] = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: InventoryChangeFlags,
 ) -> None:
     """Add load balancers for the API servers.
 
@@ -62,33 +38,27 @@ def add_loadbalancer(
 
     Exit code 0: all hosts serve. 4: a host failed preflight. 5: no client would use it. 9: a step failed.
     """
-    with reporting(
-        "add-loadbalancer", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit
-    ) as report:
+    with changing("add-loadbalancer", replace(flags, prepare=prepare)) as command:
         from scaler.app.load_balancers import add, checks
 
-        report.prepare = prepare
-        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
-        change_of(report).on_chosen_hosts(
-            cluster,
+        new = host_flags.host_by_address(hosts)
+        command.change.on_chosen_hosts(
+            flags.cluster,
             f"add-loadbalancer {new.name if new else ' '.join(hosts)}",
             lambda known: checks.choose_hosts(known, hosts, new),
-            lambda session, chosen: carry_out(report, session, add.prepare(session, chosen, progress=report.say)),
+            lambda session, chosen: command.carry_out(
+                session, add.prepare(session, chosen, progress=command.report.say)
+            ),
         )
 
 
 def remove_loadbalancer(
+    *,
     hosts: Annotated[
         list[str], typer.Argument(metavar="HOST...", help="Names in the inventory.", autocompletion=names.hosts)
     ],
-    cluster: Cluster,
     dead: Annotated[bool, typer.Option("--dead", help="The hosts are permanently lost, and are not reset.")] = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: InventoryChangeFlags,
 ) -> None:
     """Remove load balancers from a cluster.
 
@@ -97,14 +67,12 @@ def remove_loadbalancer(
 
     Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
-    with reporting(
-        "remove-loadbalancer", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit
-    ) as report:
+    with changing("remove-loadbalancer", flags) as command:
         from scaler.app.load_balancers import remove
 
         doing = f"remove-loadbalancer {' '.join(hosts)}"
-        change_hosts(
-            report, cluster, doing, lambda session: remove.prepare(session, hosts, dead=dead, progress=report.say)
+        command.change_hosts(
+            doing, lambda session: remove.prepare(session, hosts, dead=dead, progress=command.report.say)
         )
 
 

@@ -7,29 +7,19 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
+from scaler.cli.flag_groups import Without
 from scaler.cli.options import (
-    AllowPending,
-    AllowUntested,
-    Cluster,
-    DaemonSets,
-    EmptyDir,
-    Expect,
-    Force,
-    Format,
+    BasicChangeFlags,
+    ChangeFlags,
+    ClusterFlags,
+    DrainFlags,
     KeepAutoscaler,
-    KeepCordon,
-    PlanOnly,
-    RespectAnnotations,
-    Timeout,
-    Verbose,
     Verify,
     VerifyFirst,
-    Yes,
     command_group,
-    drain_of,
 )
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_pools, require_managed
+from scaler.cli.output.report import reporting
+from scaler.cli.run_change import changing, require_managed
 from scaler.errors import InputError, ScalerError
 
 if TYPE_CHECKING:
@@ -52,19 +42,19 @@ commands = command_group("pool", "Manage the node pools of a cluster.")
 
 
 @commands.command("list", epilog="Example: scaler pool list --cluster prod-tke")
-def list_pools(cluster: Cluster, output: Format = Output.text) -> None:
+def list_pools(flags: ClusterFlags) -> None:
     """List the node pools of a cluster.
 
     Those of a managed cluster are as the cloud reports them, others are as in the inventory.
     """
-    with reporting("pool list", output) as report:
+    with reporting("pool list", flags.output) as report:
         from scaler.app.inventories import read_managed
         from scaler.cli.output import machine_pools_view, pool_outcome
         from scaler.cloud.session import CloudSession
 
-        known = read_managed(cluster)
+        known = read_managed(flags.cluster)
         if known is None:
-            own = _own_pools(cluster)
+            own = _own_pools(flags.cluster)
             report.result({"pools": list(map(machine_pools_view.row, own))}, lambda: machine_pools_view.show_pools(own))
             return
         pools = CloudSession(known).cloud.pools()
@@ -73,20 +63,20 @@ def list_pools(cluster: Cluster, output: Format = Output.text) -> None:
 
 
 @commands.command(epilog="Example: scaler pool show web --cluster prod-tke")
-def show(pool: Pool, cluster: Cluster, output: Format = Output.text) -> None:
+def show(*, pool: Pool, flags: ClusterFlags) -> None:
     """Show a pool and its machines.
 
     That includes machines that never became nodes, with the reason, and those on standby.
     """
-    with reporting("pool show", output) as report:
+    with reporting("pool show", flags.output) as report:
         from scaler.app.inventories import read_managed
         from scaler.cli.output import machine_pools_view, pool_outcome
         from scaler.cloud import pools as use_case
         from scaler.cloud.session import CloudSession
 
-        known = read_managed(cluster)
+        known = read_managed(flags.cluster)
         if known is None:
-            (own,) = _own_pools(cluster, pool)
+            (own,) = _own_pools(flags.cluster, pool)
             report.result(machine_pools_view.details(own), lambda: machine_pools_view.show_pool(own))
             return
         session = CloudSession(known)
@@ -111,8 +101,8 @@ def _own_pools(cluster: str, name: str | None = None) -> tuple[PoolStatus, ...]:
 
 @commands.command(epilog="Example: scaler pool create batch --like web --size 3 --cluster prod-tke")
 def create(
+    *,
     name: Annotated[str, typer.Argument(metavar="NAME", help="The new pool's name.")],
-    cluster: Cluster,
     like: Annotated[
         str, typer.Option(metavar="POOL", help="The pool to copy all other settings from.", autocompletion=names.pools)
     ],
@@ -121,25 +111,18 @@ def create(
     version: Version = "",
     image: Image = "",
     verify: Verify = False,
-    allow_untested: AllowUntested = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: Annotated[ChangeFlags, Without("prepare", "commit")],
 ) -> None:
     """Create a pool with the settings of another one.
 
     The command waits until its machines run and their nodes are Ready.
     """
-    with reporting("pool create", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("pool create", flags) as command:
         from scaler.cloud import pools as use_case
 
-        report.allow_untested = allow_untested
         spec = use_case.spec_of(name, size, machine=machine, version=version, image=image)
-        change_pools(
-            report,
-            require_managed(cluster),
+        command.change_pools(
+            require_managed(flags.cluster),
             f"pool create {name}",
             lambda session: use_case.create(session, spec, like=like, verify=verify),
         )
@@ -147,9 +130,9 @@ def create(
 
 @commands.command(epilog=_REPLACE)
 def replace(
+    *,
     old: Annotated[str, typer.Argument(metavar="OLD", help="The pool: its name or ID.", autocompletion=names.pools)],
     new: Annotated[str, typer.Argument(metavar="NEW", help="The new pool's name.")],
-    cluster: Cluster,
     machine: Machine = "",
     version: Version = "",
     image: Image = "",
@@ -162,18 +145,8 @@ def replace(
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
     verify: VerifyFirst = False,
     autoscaler: KeepAutoscaler = None,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    respect_annotations: RespectAnnotations = False,
-    ignore_daemonsets: DaemonSets = True,
-    allow_untested: AllowUntested = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    drain_flags: Annotated[DrainFlags, Without("keep_cordon")],
+    flags: Annotated[ChangeFlags, Without("prepare", "commit")],
 ) -> None:
     """Replace a pool by one with another machine type, version or image.
 
@@ -184,25 +157,15 @@ def replace(
     Exit code 0: done. 4: a pod needs a drain option or would not run on the new nodes, nothing was changed. 9: a node
     could not be drained. 13 to 21: errors of the cloud.
     """
-    with reporting("pool replace", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("pool replace", flags) as command:
         from scaler.cloud.pools import spec_of
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions
 
-        report.allow_untested = allow_untested
-        known, spec = require_managed(cluster), spec_of(new, 0, machine=machine, version=version, image=image)
-        drain = drain_of(
-            timeout,
-            force=force,
-            delete_emptydir_data=delete_emptydir_data,
-            ignore_daemonsets=ignore_daemonsets,
-            keep_cordon=False,
-            allow_pending=allow_pending,
-            respect_annotations=respect_annotations,
-        )
+        known, spec = require_managed(flags.cluster), spec_of(new, 0, machine=machine, version=version, image=image)
+        drain = drain_flags.to_drain()
         how = ReplaceOptions(drain, max_surge, max_unavailable, verify, autoscaler or "")
-        change_pools(
-            report,
+        command.change_pools(
             known,
             f"pool replace {old} {new}",
             lambda session: _with_job_warnings(known, use_case.replace_pool(session, old, spec, size, how)),
@@ -240,7 +203,7 @@ def _with_job_warnings(cluster: CloudCluster, plan: PoolPlan) -> PoolPlan:
 
 
 @commands.command(epilog="Example: scaler pool check --cluster prod-eks")
-def check(cluster: Cluster, output: Format = Output.text) -> None:
+def check(flags: ClusterFlags) -> None:
     """Check the access to a managed cluster, and show what each command still needs.
 
     It only reads. It tries the credentials, the permissions that the cloud can test, the kubeconfig and its RBAC
@@ -248,12 +211,12 @@ def check(cluster: Cluster, output: Format = Output.text) -> None:
 
     Exit code 0: nothing is known to be missing. 4: something is. 14: the credentials are not accepted.
     """
-    with reporting("pool check", output) as report:
+    with reporting("pool check", flags.output) as report:
         from scaler.cli.output import pool_check_view
         from scaler.cloud.check import collect
         from scaler.cloud.session import CloudSession
 
-        known, pools_of_jobs = require_managed(cluster), {}
+        known, pools_of_jobs = require_managed(flags.cluster), {}
         try:
             pools_of_jobs = _pools_of_jobs(known, only_enabled=True)
         except InputError as e:
@@ -264,38 +227,18 @@ def check(cluster: Cluster, output: Format = Output.text) -> None:
 
 @commands.command(epilog="Example: scaler pool delete batch --cluster prod-tke --plan")
 def delete(
-    pool: Pool,
-    cluster: Cluster,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    ignore_daemonsets: DaemonSets = True,
-    keep_cordon: KeepCordon = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    *, pool: Pool, drain_flags: Annotated[DrainFlags, Without("respect_annotations")], flags: BasicChangeFlags
 ) -> None:
     """Delete a pool with its machines.
 
     All its nodes are cordoned and drained first.
     """
-    with reporting("pool delete", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("pool delete", flags) as command:
         from scaler.cloud import pools as use_case
 
-        known = require_managed(cluster)
-        drain = drain_of(
-            timeout,
-            force=force,
-            delete_emptydir_data=delete_emptydir_data,
-            ignore_daemonsets=ignore_daemonsets,
-            keep_cordon=keep_cordon,
-            allow_pending=allow_pending,
-        )
-        change_pools(
-            report,
+        known = require_managed(flags.cluster)
+        drain = drain_flags.to_drain()
+        command.change_pools(
             known,
             f"pool delete {pool}",
             lambda session: _with_job_warnings(known, use_case.delete(session, pool, drain)),
@@ -304,29 +247,24 @@ def delete(
 
 @commands.command(epilog="Example: scaler pool autoscale web --min 2 --max 20 --cluster prod-tke")
 def autoscale(
+    *,
     pool: Pool,
-    cluster: Cluster,
     least: Annotated[int | None, typer.Option("--min", min=0, help="Minimum size.")] = None,
     most: Annotated[int | None, typer.Option("--max", min=0, help="Maximum size.")] = None,
     off: Annotated[
         bool, typer.Option("--off", help="Disable autoscaling for the pool; many clouds forget its limits then.")
     ] = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: BasicChangeFlags,
 ) -> None:
     """Set the limits for autoscaling a pool, or disable it.
 
     Limits that would change the size now are refused: set those with scaler scale --min and --max.
     """
-    with reporting("pool autoscale", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("pool autoscale", flags) as command:
         from scaler.cloud import pools as use_case
 
-        change_pools(
-            report,
-            require_managed(cluster),
+        command.change_pools(
+            require_managed(flags.cluster),
             f"pool autoscale {pool}",
             lambda session: use_case.autoscale(session, pool, low=least, high=most, off=off),
         )

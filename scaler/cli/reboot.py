@@ -8,24 +8,9 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import (
-    AllowPending,
-    AllowUntested,
-    Cluster,
-    Commit,
-    EmptyDir,
-    Expect,
-    Force,
-    Format,
-    PlanOnly,
-    Prepare,
-    Timeout,
-    Verbose,
-    Yes,
-    drain_of,
-)
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_hosts, change_in_rounds
+from scaler.cli.flag_groups import Without
+from scaler.cli.options import BasicDrainFlags, ChangeFlags
+from scaler.cli.run_change import changing
 from scaler.errors import InputError
 
 _REBOOT = """Examples:
@@ -45,7 +30,7 @@ _BootTimeout = Annotated[str, typer.Option(metavar="DURATION", help="How long a 
 
 
 def reboot(
-    cluster: Cluster,
+    *,
     hosts: Annotated[
         list[str], typer.Argument(metavar="HOST...", help="Names in the inventory.", autocompletion=names.hosts)
     ] = [],  # noqa: B006 - never changed
@@ -63,16 +48,8 @@ def reboot(
     run_timeout: Annotated[str, typer.Option(metavar="DURATION", help="Timeout for --run on one host.")] = "30m",
     boot_timeout: _BootTimeout = "15m",
     max_unavailable: Annotated[int, typer.Option(min=1, help="Workers to reboot at a time, after the first.")] = 1,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    allow_untested: AllowUntested = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    drain_flags: BasicDrainFlags,
+    flags: Annotated[ChangeFlags, Without("prepare", "commit")],
 ) -> None:
     """Reboot hosts without an outage.
 
@@ -82,13 +59,11 @@ def reboot(
     Exit code 0: all are rebooted. 2: some are. 4: a host is unhealthy, or a pod needs a drain option. 5: the API or
     etcd's quorum would be lost. 9: the first host failed.
     """
-    with reporting("reboot", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
-        from scaler.maintenance.reboot import checks
-        from scaler.maintenance.reboot import planning as rolling
+    with changing("reboot", flags) as command:
+        from scaler.maintenance.reboot import checks, planning
         from scaler.model.durations import of_option
         from scaler.plan.plan import Reboots
 
-        report.allow_untested = allow_untested
         if bool(hosts) + bool(pool) + everything != 1:
             raise InputError("specify either hosts, or --pool, or --all", hint="scaler reboot --all --plan")
         how = Reboots(
@@ -97,32 +72,22 @@ def reboot(
             boot_timeout=of_option("--boot-timeout", boot_timeout),
             max_unavailable=max_unavailable,
         )
-        drain = drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending)
+        drain = drain_flags.to_drain()
         request = checks.RebootRequest(tuple(hosts), pool or None, how, drain, if_required, skip_unhealthy)
         doing = f"reboot {' '.join(hosts) or pool or '--all'}"
-        change_hosts(report, cluster, doing, lambda session: rolling.prepare(session, request, progress=report.say))
+        command.change_hosts(doing, lambda session: planning.prepare(session, request, progress=command.report.say))
 
 
 def repair(
-    cluster: Cluster,
+    *,
     pool: _Pool = "",
     after: Annotated[str, typer.Option(metavar="DURATION", help="How long a worker must have been NotReady.")] = "10m",
     max_unhealthy: Annotated[
         str, typer.Option(metavar="N|N%", help="Repair nothing if more workers than this are NotReady.")
     ] = "20%",
     boot_timeout: _BootTimeout = "15m",
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    commit: Commit = False,
-    allow_untested: AllowUntested = False,
-    prepare_hosts: Prepare = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    drain_flags: BasicDrainFlags,
+    flags: ChangeFlags,
 ) -> None:
     """Reboot or replace workers that are NotReady.
 
@@ -133,20 +98,18 @@ def repair(
     Exit code 0: nothing is left to repair now. 2: some are repaired. 4: a worker needs an operator. 5: too many
     workers are NotReady. 9: a replacement failed.
     """
-    with reporting("repair", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
+    with changing("repair", flags) as command:
         from scaler.jobs import limits
-        from scaler.maintenance.reboot import repair as use_case
+        from scaler.maintenance.reboot.repair import RepairOptions, limit, next_plan
         from scaler.model.durations import of_option
 
-        report.prepare = prepare_hosts
-        report.allow_untested = allow_untested
-        use_case.limit(max_unhealthy, 0)
-        drain = drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending)
-        how = use_case.RepairOptions(
+        limit(max_unhealthy, 0)
+        drain = drain_flags.to_drain()
+        how = RepairOptions(
             pool or None, of_option("--after", after), max_unhealthy, of_option("--boot-timeout", boot_timeout), drain
         )
-        prepare = partial(use_case.next_plan, how=how, must_allow=limits.must_allow, progress=report.say)
-        change_in_rounds(report, cluster, "repair", prepare, how._asdict())
+        prepare = partial(next_plan, how=how, must_allow=limits.must_allow, progress=command.report.say)
+        command.change_in_rounds("repair", prepare, how._asdict())
 
 
 def register(app: typer.Typer) -> None:

@@ -8,29 +8,9 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import (
-    AllowPending,
-    AllowUntested,
-    Cluster,
-    Commit,
-    DaemonSets,
-    Dead,
-    EmptyDir,
-    Expect,
-    Force,
-    Format,
-    KeepAutoscaler,
-    PlanOnly,
-    Prepare,
-    RespectAnnotations,
-    Timeout,
-    Verbose,
-    VerifyFirst,
-    Yes,
-    drain_of,
-)
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_in_rounds, change_pools, change_with_spares
+from scaler.cli.flag_groups import Without
+from scaler.cli.options import ChangeFlags, Dead, DrainFlags, KeepAutoscaler, VerifyFirst
+from scaler.cli.run_change import changing
 from scaler.errors import InputError
 
 _EXAMPLES = """Examples:
@@ -45,7 +25,7 @@ scaler replace-node ip-10-0-0-17 --cluster prod-eks --verify --timeout 10m"""
 
 
 def replace_node(
-    cluster: Cluster,
+    *,
     old: Annotated[str, typer.Argument(metavar="[OLD]", help="The node to replace.", autocompletion=names.hosts)] = "",
     new: Annotated[
         str,
@@ -68,20 +48,8 @@ def replace_node(
     ] = [],  # noqa: B006 - never changed
     verify: VerifyFirst = False,
     autoscaler: KeepAutoscaler = None,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    respect_annotations: RespectAnnotations = False,
-    ignore_daemonsets: DaemonSets = True,
-    commit: Commit = False,
-    allow_untested: AllowUntested = False,
-    prepare_hosts: Prepare = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    drain_flags: Annotated[DrainFlags, Without("keep_cordon")],
+    flags: ChangeFlags,
 ) -> None:
     """Replace a worker by another machine.
 
@@ -91,23 +59,13 @@ def replace_node(
     Exit code 0: done. 2: the new node joined, the old one stays. 4: a check failed, nothing was changed. 9: a step
     failed. 13 to 21: errors of the cloud.
     """
-    with reporting("replace-node", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
+    with changing("replace-node", flags) as command:
         from scaler.app.inventories import read_managed
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions
 
-        report.prepare = prepare_hosts
-        report.allow_untested = allow_untested
-        drain = drain_of(
-            timeout,
-            force=force,
-            delete_emptydir_data=delete_emptydir_data,
-            ignore_daemonsets=ignore_daemonsets,
-            keep_cordon=False,
-            allow_pending=allow_pending,
-            respect_annotations=respect_annotations,
-        )
-        known = read_managed(cluster)
+        drain = drain_flags.to_drain()
+        known = read_managed(flags.cluster)
         if bool(old) == outdated or (pool and old) or (dead and outdated):
             raise InputError("specify either OLD [NEW] [--dead], or --outdated [--pool POOL]", hint="see --help")
         if known is None:
@@ -119,11 +77,13 @@ def replace_node(
             keys = tuple(word.partition("=")[0].partition(":")[0] for word in no_inherit)
             request = replace.WorkerReplacement(old, new, drain, dead, keys, all_taints=True)
             if outdated:
-                prepare = partial(replace.next_outdated, pool=pool or None, request=request, progress=report.say)
-                change_in_rounds(report, cluster, "replace-node --outdated", prepare, request._asdict())
+                prepare = partial(
+                    replace.next_outdated, pool=pool or None, request=request, progress=command.report.say
+                )
+                command.change_in_rounds("replace-node --outdated", prepare, request._asdict())
                 return
-            attempt = partial(replace.next_attempt, request=request, progress=report.say)
-            change_with_spares(report, cluster, f"replace-node {old}", attempt, request._asdict())
+            attempt = partial(replace.next_attempt, request=request, progress=command.report.say)
+            command.change_with_spares(f"replace-node {old}", attempt, request._asdict())
             return
         if new or dead or outdated:
             raise InputError(
@@ -131,7 +91,7 @@ def replace_node(
                 hint="the cloud creates the new machine; for another version, use pool replace",
             )
         how = ReplaceOptions(drain, verify=verify, autoscaler=autoscaler or "")
-        change_pools(report, known, f"replace-node {old}", lambda session: use_case.replace_node(session, old, how))
+        command.change_pools(known, f"replace-node {old}", lambda session: use_case.replace_node(session, old, how))
 
 
 def register(app: typer.Typer) -> None:

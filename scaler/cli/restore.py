@@ -8,9 +8,8 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Expect, Format, PlanOnly, Verbose, Yes
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_hosts
+from scaler.cli.options import BasicChangeFlags
+from scaler.cli.run_change import changing
 
 _EXAMPLES = """Examples:
 
@@ -24,7 +23,7 @@ scaler restore --snapshot snapshot.db --dead-hosts m1,m2,m3 --standby m4 --clust
 
 
 def restore(
-    cluster: Cluster,
+    *,
     snapshot: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Go back to this snapshot, whatever data the members have.")
     ] = None,
@@ -46,11 +45,7 @@ def restore(
             autocompletion=names.standby,
         ),
     ] = [],  # noqa: B006 - never changed
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: BasicChangeFlags,
 ) -> None:
     """Restore a control plane that has lost quorum or its data.
 
@@ -64,11 +59,11 @@ def restore(
     neither answers nor is named with --dead-hosts, or cannot take the data. 5: etcd has quorum, and no snapshot is
     named. 8: the snapshot is damaged. 9: a step failed.
     """
-    with reporting("restore", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("restore", flags) as command:
         from scaler.maintenance.restore.planning import RestoreRequest, prepare
 
         request = RestoreRequest(snapshot, list(filter(None, dead)), list(filter(None, standby)))
-        change_hosts(report, cluster, "restore", lambda session: prepare(session, request, progress=report.say))
+        command.change_hosts("restore", lambda session: prepare(session, request, progress=command.report.say))
 
 
 def register(app: typer.Typer) -> None:

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import sys
-from functools import partial
+from contextlib import contextmanager
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 import typer
 
 from scaler.cli.output import hints
-from scaler.cli.output.report import Output, Report
+from scaler.cli.output.report import Output, Report, reporting
 from scaler.errors import AbortedError, InputError, PartialError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.app.change import Change, Proposal, Round
     from scaler.app.session import Session
+    from scaler.cli.options import ChangeFlags
     from scaler.cloud.session import CloudSession
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
@@ -26,93 +28,131 @@ if TYPE_CHECKING:
     from scaler.plan.pool_plan import PoolPlan
 
 
-def change_of(report: Report) -> Change:
-    """Return a change that prints to ``report``."""
-    from scaler.app.change import Change
-    from scaler.cli.output import plan_view, progress
-    from scaler.jobs import limits
-
-    def show(session: Runner, proposal: Proposal) -> None:
-        if report.output is Output.text:
-            (proposal.show or partial(plan_view.show, proposal.plan, session.cluster, verbose=report.verbose))()
-            if update := proposal.update:
-                typer.secho(f"warning: {update.name}: {hints.for_cluster(update.text)}", fg="yellow")
-
-    return Change(
-        report,
-        show,
-        partial(confirm, report, yes=report.yes),
-        partial(progress.ProgressPrinter, report),
-        limits.must_allow,
-    )
+@contextmanager
+def changing(name: str, flags: ChangeFlags) -> Iterator[ChangeCommand]:
+    """Provide the running command ``name``; an exception is printed and becomes the exit code."""
+    with reporting(name, flags.output, verbose=flags.verbose, reports_commit=flags.commit) as report:
+        yield ChangeCommand(flags, report)
 
 
-def change_hosts(report: Report, cluster: str, doing: str, prepare: Callable[[Session], Plan]) -> None:
-    """Plan a change of a self-managed cluster with ``prepare``, and carry it out."""
-    change_of(report).on_hosts(cluster, doing, lambda session: carry_out(report, session, prepare(session)))
+class ChangeCommand:
+    """A running command that changes a cluster: its options, its output, and its change.
 
+    ``doing`` is always the command as other users see it in the cluster's lock.
+    """
 
-def change_pools(report: Report, known: CloudCluster, doing: str, prepare: Callable[[CloudSession], PoolPlan]) -> None:
-    """Plan a change of a managed cluster with ``prepare``, and carry it out."""
-    from scaler.cli.output import outcome, pool_outcome
+    def __init__(self, flags: ChangeFlags, report: Report) -> None:
+        self.flags = flags
+        self.report = report
 
-    def act(session: CloudSession) -> None:
-        wanted = prepare(session)
-        run = change_of(report).perform(session, wanted)
-        error = None if report.plan_only else pool_outcome.error_of(wanted, run)
-        cloud = known.settings.model_dump(include={"kind", "region", "cluster_id"})
-        data = {**pool_outcome.data(wanted, run), "cloud": cloud}
-        report.result(data, partial(outcome.show, run, verbose=report.verbose), error)
+    @cached_property
+    def change(self) -> Change:
+        """Return the object that locks, checks and runs plans, set up with this command's options and output."""
+        from scaler.app.change import Change, ChangeOptions
+        from scaler.cli.output.progress import ProgressPrinter
+        from scaler.jobs import limits
 
-    change_of(report).in_cloud(known, doing, act)
+        options = ChangeOptions(
+            plan_only=self.flags.plan,
+            expect=self.flags.expect,
+            commit=self.flags.commit,
+            prepare=self.flags.prepare,
+            allow_untested=self.flags.allow_untested,
+        )
+        return Change(
+            options,
+            self.report,
+            show=self._print_plan,
+            confirm=partial(confirm, self.report, yes=self.flags.yes),
+            new_observer=partial(ProgressPrinter, self.report),
+            must_allow=limits.must_allow,
+        )
 
+    def change_hosts(self, doing: str, prepare: Callable[[Session], Plan]) -> None:
+        """Plan a change of a self-managed cluster with ``prepare``, and carry it out."""
+        self.change.on_hosts(self.flags.cluster, doing, lambda session: self.carry_out(session, prepare(session)))
 
-def change_in_rounds(
-    report: Report, cluster: str, doing: str, prepare: Callable[[Session, Sequence[Plan]], Plan], options: object
-) -> None:
-    """Carry out the plans of ``prepare``, which plans with ``options``, and report all runs as one result."""
-    from scaler.app.workers import next_spare
-    from scaler.cli.output import outcome
-    from scaler.plan.standby import FAILED_JOINS
+    def change_pools(self, cluster: CloudCluster, doing: str, prepare: Callable[[CloudSession], PoolPlan]) -> None:
+        """Plan a change of a managed cluster with ``prepare``, and carry it out."""
+        from scaler.cli.output import outcome, pool_outcome
 
-    rounds, error = change_of(report).in_rounds(cluster, doing, prepare, options)
-    error = error or outcome.error(rounds[-1][1], {})
-    results = [outcome.data(plan, run, {}) for plan, run in rounds if run] or [outcome.data(*rounds[0], {})]
-    data: dict[str, Any] = {**results[-1], "changed": any(each["changed"] for each in results)}
-    data |= {key: [x for each in results for x in each.get(key, ())] for key in ("added", "removed", "rebooted")}
-    data |= {key: {k: v for each in results for k, v in each[key].items()} for key in ("failed", "later")}
-    if failed_joins := [name for _, run in rounds for name in next_spare.failed_joins(run)]:
-        data["measures"] = {**data["measures"], FAILED_JOINS: failed_joins}
-    first, last = rounds[0][0], rounds[-1][0]
-    if first.candidates:
-        data["plan"] |= first.model_dump(mode="json", include={"candidates"})
-    # An empty last plan names the hosts that are left as they are.
-    data["warnings"] = [*(x for each in results for x in each["warnings"]), *(last.warnings if last.empty else ())]
-    data["later"] |= last.skipped if last.empty else {}
-    if error and (data["removed"] or data["rebooted"]) and not isinstance(error, AbortedError):
-        error = PartialError(error.message, hint=error.hint)
+        def plan_and_run(session: CloudSession) -> None:
+            plan = prepare(session)
+            run = self.change.perform(session, plan)
+            error = None if self.flags.plan else pool_outcome.error_of(plan, run)
+            data = pool_outcome.data(plan, run)
+            data["cloud"] = cluster.settings.model_dump(include={"kind", "region", "cluster_id"})
+            self.report.result(data, partial(outcome.show, run, verbose=self.flags.verbose), error)
 
-    def show() -> None:
-        for _, run in rounds:
-            outcome.show(run, verbose=report.verbose)
-        if not data["plan"]["steps"] and not data["plan"]["warnings"]:
-            typer.echo("no worker needs it: nothing to do")
+        self.change.in_cloud(cluster, doing, plan_and_run)
 
-    report.result(data, show, error)
+    def change_in_rounds(self, doing: str, prepare: Callable[[Session, Sequence[Plan]], Plan], options: object) -> None:
+        """Carry out the plans of ``prepare``, which plans with ``options``, and report all runs as one result."""
+        from scaler.cli.output import outcome
 
+        rounds, error = self.change.in_rounds(self.flags.cluster, doing, prepare, options)
+        _, last_run = rounds[-1]
+        error = error or outcome.error(last_run, {})
+        data = _combine_rounds(rounds)
+        if error and (data["removed"] or data["rebooted"]) and not isinstance(error, AbortedError):
+            error = PartialError(error.message, hint=error.hint)
 
-def change_with_spares(
-    report: Report, cluster: str, doing: str, prepare: Callable[[Session, Sequence[Round]], Plan], options: object
-) -> None:
-    """Carry out the plan of ``prepare``, and its next plan if a host fails to join; report all runs as one result."""
-    inventories: list[Cluster] = []
+        def show() -> None:
+            for _, run in rounds:
+                outcome.show(run, verbose=self.flags.verbose)
+            if not data["plan"]["steps"] and not data["plan"]["warnings"]:
+                typer.echo("no worker needs it: nothing to do")
 
-    def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
-        inventories.append(session.cluster)
-        return prepare(session, rounds)
+        self.report.result(data, show, error)
 
-    plans, run = change_of(report).with_spares(cluster, doing, next_plan, options)
-    _report_run(report, inventories[-1], plans[-1].model_copy(update={"candidates": plans[0].candidates}), run, {})
+    def change_with_spares(
+        self, doing: str, prepare: Callable[[Session, Sequence[Round]], Plan], options: object
+    ) -> None:
+        """Carry out the plan of ``prepare``, and its next plan if a host fails to join; report all runs as one."""
+        inventories: list[Cluster] = []
+
+        def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
+            inventories.append(session.cluster)
+            return prepare(session, rounds)
+
+        plans, run = self.change.with_spares(self.flags.cluster, doing, next_plan, options)
+        last_plan = plans[-1].model_copy(update={"candidates": plans[0].candidates})
+        self._report_run(inventories[-1], last_plan, run, {})
+
+    def carry_out(self, session: Session, plan: Plan, refused: Mapping[str, str] | None = None) -> None:
+        """Perform ``plan``, and report the outcome; ``refused`` has the reason for each host that is left out."""
+        run = self.change.perform(session, plan)
+        self._report_run(session.cluster, plan, run, dict(refused or {}))
+
+    def _print_plan(self, session: Runner, proposal: Proposal) -> None:
+        """Print the plan for people, with its effect on the installer that built the cluster."""
+        from scaler.cli.output import plan_view
+
+        if self.flags.output is not Output.text:
+            return
+        if proposal.show:
+            proposal.show()
+        else:
+            plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
+        if update := proposal.update:
+            typer.secho(f"warning: {update.name}: {hints.for_cluster(update.text)}", fg="yellow")
+
+    def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
+        """Print the command's result, and the date by which certificates must be renewed, if the run has one."""
+        from scaler.cli.output import outcome, renewal_notice
+
+        error = None if self.flags.plan else outcome.error(run, refused)
+        renew_before = renewal_notice.first_end(cluster, run)
+        data = outcome.data(plan, run, refused)
+        if renew_before:
+            data["renew_before"] = renew_before.isoformat()
+
+        def show() -> None:
+            outcome.show(run, verbose=self.flags.verbose)
+            if renew_before:
+                renewal_notice.show(cluster, renew_before)
+
+        self.report.result(data, show, error)
 
 
 def require_managed(cluster: str) -> CloudCluster:
@@ -120,8 +160,8 @@ def require_managed(cluster: str) -> CloudCluster:
     from scaler.app.inventories import read_managed
     from scaler.app.session import read_cluster
 
-    if found := read_managed(cluster):
-        return found
+    if managed := read_managed(cluster):
+        return managed
     known = read_cluster(cluster)
     raise InputError(
         f"cluster {known.name} is of kind binary: its pools are defined in its inventory",
@@ -142,21 +182,40 @@ def confirm(report: Report, *, yes: bool) -> None:
         raise AbortedError("aborted")
 
 
-def carry_out(report: Report, session: Session, wanted: Plan, refused: Mapping[str, str] | None = None) -> None:
-    """Perform the ``wanted`` plan, and report the outcome; ``refused`` are hosts that are not in it, and why."""
-    run = change_of(report).perform(session, wanted)
-    _report_run(report, session.cluster, wanted, run, dict(refused or {}))
+def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
+    """Return one result for programs: that of the last run, with the hosts and the warnings of all runs."""
+    from scaler.app.workers import next_spare
+    from scaler.cli.output import outcome
+    from scaler.plan.standby import FAILED_JOINS
+
+    first_plan, _ = rounds[0]
+    last_plan, _ = rounds[-1]
+    results = [outcome.data(plan, run, {}) for plan, run in rounds if run]
+    data = _merge_results(results or [outcome.data(first_plan, None, {})])
+    failed_joins: list[str] = []
+    for _, run in rounds:
+        failed_joins += next_spare.failed_joins(run)
+    if failed_joins:
+        data["measures"] = {**data["measures"], FAILED_JOINS: failed_joins}
+    if first_plan.candidates:
+        data["plan"] |= first_plan.model_dump(mode="json", include={"candidates"})
+    if last_plan.empty:
+        # An empty last plan names the hosts that are left as they are.
+        data["warnings"] += last_plan.warnings
+        data["later"] |= last_plan.skipped
+    return data
 
 
-def _report_run(report: Report, cluster: Cluster, wanted: Plan, run: Outcome | None, others: dict[str, str]) -> None:
-    from scaler.cli.output import outcome, renewal_notice
-
-    error = None if report.plan_only else outcome.error(run, others)
-    end = renewal_notice.first_end(cluster, run)
-
-    def show() -> None:
-        outcome.show(run, verbose=report.verbose)
-        if end:
-            renewal_notice.show(cluster, end)
-
-    report.result(outcome.data(wanted, run, others) | ({"renew_before": end.isoformat()} if end else {}), show, error)
+def _merge_results(results: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return the last of ``results``, with the hosts and the warnings of all."""
+    merged = dict(results[-1])
+    merged["changed"] = any(result["changed"] for result in results)
+    for key in ("added", "removed", "rebooted", "warnings"):
+        merged[key] = []
+        for result in results:
+            merged[key] += result.get(key, ())
+    for key in ("failed", "later"):
+        merged[key] = {}
+        for result in results:
+            merged[key] |= result[key]
+    return merged

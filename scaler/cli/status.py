@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from scaler.cli.options import Cluster, Format, seconds_of
+from scaler.cli.options import ClusterFlags, seconds_of
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -54,7 +54,7 @@ class _Source(NamedTuple):
 
 
 def status(
-    cluster: Cluster,
+    *,
     watch: Annotated[bool, typer.Option("--watch", "-w", help="Refresh until Ctrl-C.")] = False,
     wait: Annotated[
         str | None,
@@ -66,7 +66,7 @@ def status(
             parser=seconds_of(1), metavar="DURATION", help="Time between checks of --watch and --wait: 10, 1m."
         ),
     ] = 5,
-    output: Format = Output.text,
+    flags: ClusterFlags,
 ) -> None:
     """Show the health of a cluster.
 
@@ -75,15 +75,15 @@ def status(
 
     Exit code 0: healthy, perhaps with warnings. 4: unhealthy, or partly unknown. 7: no answer.
     """
-    with reporting("status", output) as report:
+    with reporting("status", flags.output) as report:
         from scaler.app.inventories import read_managed
         from scaler.model.durations import of_option
 
         if watch and wait is not None:
             raise InputError("use either --watch or --wait", hint="--wait ends when the cluster is healthy")
         seconds = 0 if wait is None else of_option("--wait", wait)
-        managed = read_managed(cluster)
-        with _pools(managed) if managed else _hosts(report, cluster) as source:
+        managed = read_managed(flags.cluster)
+        with _pools(managed) if managed else _hosts(report, flags.cluster) as source:
             if watch:
                 _watch(report, _snapshots(source, every))
                 return

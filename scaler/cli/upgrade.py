@@ -8,28 +8,13 @@ import typer
 
 from scaler import assets
 from scaler.cli import names
-from scaler.cli.options import (
-    AllowPending,
-    AllowUntested,
-    Cluster,
-    Commit,
-    EmptyDir,
-    Expect,
-    Force,
-    Format,
-    PlanOnly,
-    Timeout,
-    Verbose,
-    Yes,
-    drain_of,
-)
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import carry_out, change_of
+from scaler.cli.flag_groups import Without
+from scaler.cli.options import BasicDrainFlags, ChangeFlags
+from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
-    from scaler.cli.output.report import Report
 
 _EXAMPLES = f"""Examples:
 
@@ -50,7 +35,7 @@ def _releases() -> list[str]:
 
 
 def upgrade(
-    cluster: Cluster,
+    *,
     to: Annotated[
         str,
         typer.Option(
@@ -74,17 +59,8 @@ def upgrade(
     allow_removed_apis: Annotated[
         bool, typer.Option("--allow-removed-apis", help="Continue although clients request APIs that VERSION lacks.")
     ] = False,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    allow_untested: AllowUntested = False,
-    commit: Commit = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    drain_flags: BasicDrainFlags,
+    flags: Annotated[ChangeFlags, Without("prepare")],
 ) -> None:
     """Upgrade Kubernetes on a cluster that scaler built.
 
@@ -97,19 +73,18 @@ def upgrade(
     Exit code 0: all are upgraded. 2: some are. 4: the version, a host or a pod fails a check. 5: an API server or etcd
     member is down. 9: a step failed before any host was finished.
     """
-    with reporting("upgrade", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
-        from scaler.app.session import read_any
+    with changing("upgrade", flags) as command:
+        from scaler.app.inventories import read_managed
         from scaler.maintenance.upgrade import checks, planning
         from scaler.maintenance.upgrade.versions import parse_dns_request, parse_request
         from scaler.model.component_versions import parse_requested
 
-        report.allow_untested = allow_untested
         if pool and control_plane_only:
             raise InputError("--pool and --control-plane-only exclude each other", hint="leave one of them out")
         requested = parse_requested(others or ())
         request = planning.UpgradeRequest(
             parse_request(to, requested),
-            drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending),
+            drain_flags.to_drain(),
             max_unavailable,
             pool or None,
             () if control_plane_only else None,
@@ -117,16 +92,17 @@ def upgrade(
             allow_removed_apis,
             parse_dns_request(requested),
         )
-        checks.must_be_own(read_any(cluster))
+        if managed := read_managed(flags.cluster):
+            checks.must_be_own(managed)
 
         def act(session: Session) -> None:
-            if recover_api(report, session):
-                carry_out(report, session, planning.prepare(session, request, progress=report.say))
+            if recover_api(command, session):
+                command.carry_out(session, planning.prepare(session, request, progress=command.report.say))
 
-        change_of(report).on_hosts(cluster, f"upgrade --to {to}", act)
+        command.change.on_hosts(flags.cluster, f"upgrade --to {to}", act, check=checks.must_be_own)
 
 
-def recover_api(report: Report, session: Session) -> bool:
+def recover_api(command: ChangeCommand, session: Session) -> bool:
     """Bring the API back if an interrupted upgrade has left it down; return whether the upgrade can be planned now.
 
     If it cannot, the recovery is reported as the command's result.
@@ -134,15 +110,17 @@ def recover_api(report: Report, session: Session) -> bool:
     from scaler.cli.output import outcome
     from scaler.maintenance.upgrade import recovery
 
-    plan = recovery.prepare(session, progress=report.say)
+    plan = recovery.prepare(session, progress=command.report.say)
     if plan is None:
         return True
-    run = change_of(report).perform(session, plan)
+    run = command.change.perform(session, plan)
     if run is None or run.failed:
-        report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
+        command.report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
         return False
     for warning in run.warnings:
-        report.warn(warning)
+        command.report.warn(warning)
+    # The upgrade needs its own confirmation, and may change hosts that the recovery did not name.
+    command.change.first_plan = None
     session.begin_planning()
     return True
 

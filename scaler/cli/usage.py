@@ -11,6 +11,7 @@ import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
 from scaler.cli.about import rejoin_words
+from scaler.cli.flag_groups import ExpandedCommand
 from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
 from scaler.cli.typed import WORDS, expand_hosts
@@ -121,10 +122,12 @@ class ScalerGroup(TyperGroup):
 
 
 def apply_to(app: typer.Typer) -> None:
-    """Give these classes to ``app``, and to all its groups and commands."""
+    """Give scaler's help and usage errors to all commands of ``app``, and expand their groups of options."""
     app.info.cls = ScalerGroup
     for command in app.registered_commands:
         command.cls = ScalerCommand
+        if command.callback:
+            command.callback = ExpandedCommand(command.callback)
     for group in app.registered_groups:
         if group.typer_instance:
             apply_to(group.typer_instance)

@@ -8,39 +8,21 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
+from scaler.cli.flag_groups import Without
 from scaler.cli.options import (
     DEAD,
-    AllowPending,
-    AllowUntested,
     Autoscaler,
-    Cluster,
-    Commit,
-    DaemonSets,
-    EmptyDir,
-    Expect,
-    Force,
-    Format,
+    BasicChangeFlags,
+    ChangeFlags,
+    DrainFlags,
     Hosts,
-    KeepCordon,
-    Key,
-    Name,
-    NodeIp,
+    InventoryChangeFlags,
+    NewHostFlags,
     Nodes,
-    PlanOnly,
-    Prepare,
-    RespectAnnotations,
     Rollback,
-    SshPort,
-    Timeout,
-    User,
-    Verbose,
     Verify,
-    Yes,
-    drain_of,
-    host_by_address,
 )
-from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import carry_out, change_hosts, change_of, change_pools
+from scaler.cli.run_change import ChangeCommand, changing
 from scaler.errors import InputError, PartialError
 from scaler.model.sizes import SizeRange
 
@@ -48,7 +30,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.app.session import Session
-    from scaler.model.inventory import Host
+    from scaler.cloud.scale import ScaleOptions
+    from scaler.model.clouds import CloudCluster
+    from scaler.model.inventory import Cluster, Host
 
 
 _ADD_NODE = """Examples:
@@ -94,13 +78,9 @@ scaler prefetch n2 n3 --cluster prod --yes"""
 
 
 def add_node(
-    cluster: Cluster,
+    *,
     hosts: Hosts = [],  # noqa: B006 - never changed
-    name: Name = "",
-    user: User = "",
-    port: SshPort = None,
-    key: Key = None,
-    node_ip: NodeIp = "",
+    host_flags: NewHostFlags,
     keep_going: Annotated[
         bool, typer.Option("--keep-going", help="Self-managed cluster: continue with the hosts that pass preflight.")
     ] = False,
@@ -111,14 +91,7 @@ def add_node(
     autoscaler: Autoscaler = None,
     rollback: Rollback = False,
     verify: Verify = False,
-    allow_untested: AllowUntested = False,
-    prepare_hosts: Prepare = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: ChangeFlags,
 ) -> None:
     """Add workers to a cluster.
 
@@ -127,62 +100,71 @@ def add_node(
 
     Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
     """
-    with reporting("add-node", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
+    with changing("add-node", flags) as command:
         from scaler.app.inventories import read_managed
 
-        report.prepare = prepare_hosts
-        report.allow_untested = allow_untested
-        found = read_managed(cluster)
-        if found is not None:
-            from scaler.cloud import scale as cloud_scale
+        managed = read_managed(flags.cluster)
+        if managed is None:
+            _require_only_hosts(flags.cluster, hosts, pool)
+            _add_hosts(command, hosts, host_flags, keep_going=keep_going)
+        else:
+            from scaler.cloud.scale import ScaleOptions
 
-            if hosts or not pool:
-                raise InputError(
-                    f"cluster {found.name} is of kind {found.settings.kind}: the cloud creates its machines",
-                    hint="scaler scale --pool POOL --to +1; list the pools: scaler pool list",
-                )
-            how = cloud_scale.ScaleOptions(autoscaler or "", rollback, verify=verify)
-            change_pools(
-                report,
-                found,
-                f"add-node --pool {pool} --count {count}",
-                lambda session: cloud_scale.prepare(session, pool, f"+{count}", how, progress=report.say),
-            )
-            return
-        if pool or not hosts:
-            raise InputError(
-                "name the hosts that become workers"
-                if not pool
-                else f"{cluster} is a self-managed cluster, --pool is not for it",
-                hint="scaler add-node HOST; or take any host on standby: scaler scale --workers +1",
-            )
-        # Code that connects to hosts is only imported if the cluster has hosts of its own.
-        from scaler.app.workers import add as use_case
+            _require_only_pool(managed, hosts, pool)
+            options = ScaleOptions(autoscaler=autoscaler or "", rollback=rollback, verify=verify)
+            _grow_pool(command, managed, pool, count, options)
 
-        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
 
-        def act(session: Session, chosen: Sequence[Host]) -> None:
-            ready = use_case.prepare(session, chosen, keep_going=keep_going, progress=report.say)
-            carry_out(report, session, ready.plan, ready.refused)
+def _require_only_hosts(cluster: str, hosts: Sequence[str], pool: str) -> None:
+    """Refuse add-node on a self-managed cluster if it has --pool, or no hosts."""
+    hint = "scaler add-node HOST; or take any host on standby: scaler scale --workers +1"
+    if pool:
+        raise InputError(f"{cluster} is a self-managed cluster, --pool is not for it", hint=hint)
+    if not hosts:
+        raise InputError("name the hosts that become workers", hint=hint)
 
-        change_of(report).on_chosen_hosts(
-            cluster,
-            f"add-node {new.name if new else ' '.join(hosts)}",
-            lambda known: use_case.choose(known, hosts, new),
-            act,
+
+def _require_only_pool(cluster: CloudCluster, hosts: Sequence[str], pool: str) -> None:
+    """Refuse add-node on a managed cluster if it has hosts, or no --pool."""
+    if hosts or not pool:
+        raise InputError(
+            f"cluster {cluster.name} is of kind {cluster.settings.kind}: the cloud creates its machines",
+            hint="scaler scale --pool POOL --to +1; list the pools: scaler pool list",
         )
 
 
+def _add_hosts(command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, *, keep_going: bool) -> None:
+    """Add workers to a self-managed cluster; ``hosts`` are names in the inventory, or one address."""
+    from scaler.app.workers import add
+
+    new_host = host_flags.host_by_address(hosts)
+    host_names = new_host.name if new_host else " ".join(hosts)
+
+    def choose_hosts(cluster: Cluster) -> Sequence[Host]:
+        return add.choose(cluster, hosts, new_host)
+
+    def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
+        prepared = add.prepare(session, chosen_hosts, keep_going=keep_going, progress=command.report.say)
+        command.carry_out(session, prepared.plan, prepared.refused)
+
+    command.change.on_chosen_hosts(command.flags.cluster, f"add-node {host_names}", choose_hosts, plan_and_run)
+
+
+def _grow_pool(command: ChangeCommand, cluster: CloudCluster, pool: str, count: int, options: ScaleOptions) -> None:
+    """Add ``count`` nodes to a pool of a managed cluster."""
+    from scaler.cloud.scale import prepare
+
+    command.change_pools(
+        cluster,
+        f"add-node --pool {pool} --count {count}",
+        lambda session: prepare(session, pool, f"+{count}", options, progress=command.report.say),
+    )
+
+
 def remove_node(
+    *,
     nodes: Nodes,
-    cluster: Cluster,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    respect_annotations: RespectAnnotations = False,
-    ignore_daemonsets: DaemonSets = True,
-    keep_cordon: KeepCordon = False,
+    drain_flags: DrainFlags,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
     dead: Annotated[bool, typer.Option("--dead", help=f"Self-managed cluster: the hosts are {DEAD}")] = False,
     to_standby: Annotated[
@@ -194,12 +176,7 @@ def remove_node(
         ),
     ] = False,
     autoscaler: Autoscaler = None,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: InventoryChangeFlags,
 ) -> None:
     """Remove workers from a cluster.
 
@@ -210,41 +187,30 @@ def remove_node(
     """
     from scaler.app.inventories import read_managed
 
-    with reporting("remove-node", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
-        drain = drain_of(
-            timeout,
-            force=force,
-            delete_emptydir_data=delete_emptydir_data,
-            ignore_daemonsets=ignore_daemonsets,
-            keep_cordon=keep_cordon,
-            allow_pending=allow_pending,
-            respect_annotations=respect_annotations,
-        )
-        known = read_managed(cluster)
+    with changing("remove-node", flags) as command:
+        drain = drain_flags.to_drain()
+        known = read_managed(flags.cluster)
         if known is not None:
             hosts_only = [option for option, given in (("--keep-binaries", to_standby), ("--dead", dead)) if given]
             if hosts_only:
                 raise InputError(f"{hosts_only[0]} is for hosts of self-managed clusters", hint="leave it out")
             from scaler.cloud import remove_nodes
 
-            change_pools(
-                report,
+            command.change_pools(
                 known,
                 f"remove-node {' '.join(nodes)}",
                 lambda session: remove_nodes.prepare(
                     session,
                     nodes,
                     remove_nodes.RemovalOptions(drain, max_unavailable, autoscaler or ""),
-                    progress=report.say,
+                    progress=command.report.say,
                 ),
             )
             return
         # Code that connects to hosts is only imported if the cluster has hosts of its own.
         from scaler.app.workers import remove as use_case
 
-        change_hosts(
-            report,
-            cluster,
+        command.change_hosts(
             f"remove-node {' '.join(nodes)}",
             lambda session: use_case.prepare(
                 session,
@@ -253,13 +219,13 @@ def remove_node(
                 max_unavailable=max_unavailable,
                 dead=dead,
                 to_standby=to_standby,
-                progress=report.say,
+                progress=command.report.say,
             ),
         )
 
 
 def scale(
-    cluster: Cluster,
+    *,
     pool: Annotated[
         str, typer.Option(help="The pool: its name, or on a managed cluster its ID.", autocompletion=names.pools)
     ] = "",
@@ -296,21 +262,9 @@ def scale(
     provider_picks: Annotated[
         bool, typer.Option("--provider-picks", help="Managed cluster: the provider chooses the instances; no drain.")
     ] = False,
-    timeout: Timeout = "300",
-    force: Force = False,
-    delete_emptydir_data: EmptyDir = False,
-    allow_pending: AllowPending = False,
-    ignore_daemonsets: DaemonSets = True,
-    keep_cordon: KeepCordon = False,
+    drain_flags: Annotated[DrainFlags, Without("respect_annotations")],
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
-    allow_untested: AllowUntested = False,
-    prepare_hosts: Prepare = False,
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    commit: Commit = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: ChangeFlags,
 ) -> None:
     """Set the number of workers, or of nodes in a pool.
 
@@ -321,36 +275,29 @@ def scale(
     Exit code 0: done. 2: some nodes arrived or left, or some failed their tests. 4: too few hosts pass preflight, or
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
-    with reporting("scale", output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit) as report:
+    with changing("scale", flags) as command:
         from scaler.app.inventories import read_managed
         from scaler.app.workers import scale as use_case
         from scaler.cli.output import outcome
         from scaler.cloud import scale as cloud_scale
 
-        report.prepare = prepare_hosts
-        report.allow_untested = allow_untested
-        drain = drain_of(
-            timeout,
-            force=force,
-            delete_emptydir_data=delete_emptydir_data,
-            ignore_daemonsets=ignore_daemonsets,
-            keep_cordon=keep_cordon,
-            allow_pending=allow_pending,
-        )
+        drain = drain_flags.to_drain()
         allowed, limits = SizeRange(at_least, at_most), SizeRange(least, most)
         _check_ranges(to or workers, allowed, limits)
         size = to or workers or allowed
-        known = read_managed(cluster)
+        known = read_managed(flags.cluster)
         if known is None:
             clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
             clouds |= {"--provider-picks": provider_picks, "--min": least is not None, "--max": most is not None}
-            _refuse(clouds, f"{cluster} is a self-managed cluster")
+            _refuse(clouds, f"{flags.cluster} is a self-managed cluster")
             if not allowed.is_set:
                 _require_one_size(pool, to, workers)
             how = use_case.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
-            wanted, run = use_case.scale_workers(change_of(report), cluster, pool or None, size, how)
-            show = partial(outcome.show_sizing, wanted, run, verbose=verbose)
-            report.result(outcome.sizing_data(wanted, run), show, None if plan else outcome.sizing_error(wanted, run))
+            wanted, run = use_case.scale_workers(command.change, flags.cluster, pool or None, size, how)
+            show = partial(outcome.show_sizing, wanted, run, verbose=flags.verbose)
+            command.report.result(
+                outcome.sizing_data(wanted, run), show, None if flags.plan else outcome.sizing_error(wanted, run)
+            )
             return
         _refuse(
             {"--workers": workers, "--partial": partially}, f"cluster {known.name} is of kind {known.settings.kind}"
@@ -372,11 +319,10 @@ def scale(
             partial_shrink=partial_shrink,
             limits=limits,
         )
-        change_pools(
-            report,
+        command.change_pools(
             known,
             f"scale {pool} {to or allowed.within(limits)}",
-            lambda session: cloud_scale.prepare(session, pool, size, of_pool, progress=report.say),
+            lambda session: cloud_scale.prepare(session, pool, size, of_pool, progress=command.report.say),
         )
 
 
@@ -404,7 +350,7 @@ def _require_one_size(pool: str, to: str, workers: str) -> None:
 
 
 def prefetch(
-    cluster: Cluster,
+    *,
     hosts: Annotated[
         list[str],
         typer.Argument(
@@ -414,11 +360,7 @@ def prefetch(
         ),
     ] = [],  # noqa: B006 - never changed
     pool: Annotated[str, typer.Option(help="Only hosts of this pool.", autocompletion=names.pools)] = "",
-    plan: PlanOnly = False,
-    expect: Expect = None,
-    yes: Yes = False,
-    verbose: Verbose = False,
-    output: Format = Output.text,
+    flags: BasicChangeFlags,
 ) -> None:
     """Copy binaries and images to hosts on standby.
 
@@ -426,22 +368,25 @@ def prefetch(
 
     Exit code 0: all hosts have them. 2: some do. 4: no host could be reached.
     """
-    with reporting("prefetch", output, plan=plan, expect=expect, yes=yes, verbose=verbose) as report:
+    with changing("prefetch", flags) as command:
         from scaler.app.workers import prefetch as use_case
-        from scaler.cli.output import outcome as outcome_view
+        from scaler.cli.output import outcome
 
         def act(session: Session, chosen: Sequence[Host]) -> None:
-            ready = use_case.prepare(session, chosen, progress=report.say)
-            run = change_of(report).perform(session, ready.plan)
-            error = None if plan else outcome_view.error(run, ready.refused)
+            ready = use_case.prepare(session, chosen, progress=command.report.say)
+            run = command.change.perform(session, ready.plan)
+            error = None if flags.plan else outcome.error(run, ready.refused)
             if error is not None and ready.plan.present:
                 # Some hosts have everything already.
                 error = PartialError(error.message, hint=error.hint)
-            show = partial(outcome_view.show, run, verbose=verbose)
-            report.result(outcome_view.data(ready.plan, run, ready.refused), show, error)
+            show = partial(outcome.show, run, verbose=flags.verbose)
+            command.report.result(outcome.data(ready.plan, run, ready.refused), show, error)
 
-        change_of(report).on_chosen_hosts(
-            cluster, " ".join(["prefetch", *hosts]), lambda known: use_case.choose(known, hosts, pool or None), act
+        command.change.on_chosen_hosts(
+            flags.cluster,
+            " ".join(["prefetch", *hosts]),
+            lambda known: use_case.choose(known, hosts, pool or None),
+            act,
         )
 
 

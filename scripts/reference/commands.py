@@ -16,8 +16,8 @@ from scripts.reference.markdown import code, from_text, table
 
 # An option that is the same in so many top-level commands is explained only in commands.md.
 _SHARED_BY = 4
-# Shared options that one function reads have a table of their own.
-_READERS = {"drain": inspect.signature(options.drain_of), "host": inspect.signature(options.host_by_address)}
+# These groups of options have a table of their own.
+_GROUPS = {"drain": inspect.signature(options.DrainFlags), "host": inspect.signature(options.NewHostFlags)}
 # Sections of scaler --help without a page of their own.
 _PAGES = {
     "Maintain": "commands-workers.md#scaler-reboot",
@@ -59,7 +59,7 @@ def blocks() -> dict[str, str]:
     for parameter, names in sorted(users.items()):
         if parameter.flag and len({name.split()[1] for name in names}) >= _SHARED_BY:
             keyword = parameter.flag.removeprefix("--").replace("-", "_")
-            kind = next((kind for kind, reader in _READERS.items() if keyword in reader.parameters), "shared")
+            kind = next((kind for kind, group in _GROUPS.items() if keyword in group.parameters), "shared")
             shared[f"{kind} options"].append(parameter)
     return {
         "commands": table(("group", "commands"), ((_link(title), code(names)) for title, names in SECTIONS.items())),

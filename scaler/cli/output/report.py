@@ -29,10 +29,12 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
+    from scaler.app.change import PlanDigest
     from scaler.drivers.installer.update import Update
     from scaler.plan.plan import AnyPlan
 
 SCHEMA = "scaler/v1"
+_CLEAR_TO_END_OF_LINE = "\x1b[K"
 _NOT_WRITABLE = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOSPC, errno.EDQUOT}
 
 
@@ -45,33 +47,24 @@ class Output(StrEnum):
 
 
 class Report:
-    """The output of a command, while it runs and when it ends; each flag is the option of that name."""
+    """The output of a command, while it runs and when it ends."""
 
-    def __init__(
-        self,
-        command: str,
-        output: Output,
-        *,
-        plan: bool = False,
-        expect: str | None = None,
-        yes: bool = False,
-        verbose: bool = False,
-        commit: bool = False,
-    ) -> None:
-        self.command, self.output = command, output
-        self.plan_only, self.yes, self.verbose, self.commit = plan, yes, verbose, commit
-        self.expect, self.digest = expect, ""
-        self.unexpected_plan: AnyPlan | None = None
-        self.allow_untested = False
+    def __init__(self, command: str, output: Output, *, verbose: bool = False, reports_commit: bool = False) -> None:
+        self.command = command
+        self.output = output
+        self.verbose = verbose
         self.pipe_closed = False
-        self.prepare = False
-        self.confirmed_plan: object = None
         self.warnings: list[str] = []
+        self.digest: PlanDigest | None = None
+        # The plan that --expect refused, or the plan that the user confirmed.
+        self.unexpected_plan: AnyPlan | None = None
+        self.confirmed_plan: AnyPlan | None = None
         # What the change means for the installer that built the cluster; any result ends with it, even an error.
         self.installer: Update | None = None
         # The ID of the commit that --commit made, or why it failed.
         self.committed = ""
         self.commit_error: ScalerError | None = None
+        self._reports_commit = reports_commit
         self._console: Console | None = None
 
     @property
@@ -84,22 +77,29 @@ class Report:
         return self._console
 
     def say(self, message: str) -> None:
-        """Report the progress."""
+        """Report the progress; people see a ``Detail`` only with --verbose, and --output json has no progress."""
         from scaler.model.base import Detail, Gauge
 
-        if self.output is Output.text and isinstance(message, Gauge):
-            if self.err.is_terminal:
-                self.err.file.write(f"{message[: self.err.width - 1]}\x1b[K\r")
-                self.err.file.flush()
-        elif self.output is Output.text and (self.verbose or not isinstance(message, Detail)):
-            self.err.print(self._text(message), style="dim")
-        elif self.output is Output.jsonl:
+        if self.output is Output.jsonl:
             self.line({"kind": "progress", "message": hints.for_cluster(message)})
+        elif self.output is Output.text:
+            if isinstance(message, Gauge):
+                self._overwrite_line(message)
+            elif self.verbose or not isinstance(message, Detail):
+                self.err.print(self._text(message), style="dim")
+
+    def _overwrite_line(self, message: str) -> None:
+        """On a terminal, show ``message`` in the current line, where the next output replaces it."""
+        if self.err.is_terminal:
+            one_line = message[: self.err.width - 1]
+            self.err.file.write(f"{one_line}{_CLEAR_TO_END_OF_LINE}\r")
+            self.err.file.flush()
 
     def warn(self, message: str) -> None:
-        """Report a warning at once, and for programs also in the result, unless that is empty."""
+        """Print a warning at once, and keep it for the JSON result."""
         self.say("warning: " + message)
-        self.warnings = list(dict.fromkeys([*self.warnings, message]))
+        if message not in self.warnings:
+            self.warnings.append(message)
 
     def line(self, value: dict[str, Any]) -> None:
         """Write one JSON line."""
@@ -125,71 +125,90 @@ class Report:
             self.warn(self.commit_error.with_hint)
         error = error or self.commit_error
         if error:
-            error.hint = hints.for_relative_size(error.hint, self.confirmed_plan)
-            if self.expect and data.get("run"):
-                error.hint += (
-                    "\nthe rest of the change may have another digest: get it with --plan in place of --expect"
-                )
+            self._extend_hint(error, has_run=bool(data.get("run")))
         if self.output is Output.text:
-            try:
-                show()
-                self._print_ending()
-                sys.stdout.flush()
-            except (BrokenPipeError, SystemExit):
-                # rich ends the program when the pipe is closed.
-                self._discard()
-            if error is not None:
-                self._print_error(error)
+            self._print_text(show, error)
         else:
             self.line(self.envelope(data, error))
         if error is not None:
             raise typer.Exit(error.exit_code)
+
+    def _extend_hint(self, error: ScalerError, *, has_run: bool) -> None:
+        """Add advice to ``error`` if the command cannot simply be repeated: it has a relative size, or --expect."""
+        error.hint = hints.for_relative_size(error.hint, self.confirmed_plan)
+        if has_run and self.digest and self.digest.is_expected:
+            error.hint += "\nthe rest of the change may have another digest: get it with --plan in place of --expect"
+
+    def _print_text(self, show: Callable[[], None], error: ScalerError | None) -> None:
+        """Print the result for people with ``show``, then the error."""
+        try:
+            show()
+            self._print_ending()
+            sys.stdout.flush()
+        except (BrokenPipeError, SystemExit):
+            # rich ends the program when the pipe is closed.
+            self._discard()
+        if error is not None:
+            self._print_error(error)
 
     def fail(self, error: ScalerError) -> None:
         """Print only ``error``, and end the command with its exit code."""
         self.result({}, lambda: None, error)
 
     def envelope(self, data: dict[str, Any], error: ScalerError | None) -> dict[str, Any]:
-        """Return the envelope for programs."""
-        if self.unexpected_plan:
-            data = {"plan": self.unexpected_plan.to_json(), "changed": False}
-        if self.digest and data:
-            data = {**data, "digest": self.digest}
-        if "warnings" in data or (data and self.warnings):
-            data = {**data, "warnings": [*self.warnings, *data.get("warnings", ())]}
-        if self.commit:
-            data = {**data, "commit": self.committed or None}
-        if self.installer:
-            later = {**data.get("later", {}), **self._later()}
-            data = {**data, "later": later, "installer": hints.in_data(self.installer.model_dump(), key="later")}
+        """Return the JSON object that programs get as the result; the commands in its hints name the cluster."""
         envelope: dict[str, Any] = {
             "schema": SCHEMA,
             "command": self.command,
             "ok": error is None,
             "exit_code": error.exit_code if error else 0,
-            "data": data,
+            "data": self._complete_data(data),
         }
         if error is not None:
             envelope["error"] = {"kind": error.kind, "message": error.message, "hint": error.hint}
         return {key: hints.in_data(value, key=key) for key, value in envelope.items()}
 
+    def _complete_data(self, result: dict[str, Any]) -> dict[str, Any]:
+        """Return a command's ``result`` with the keys that commands share: digest, warnings, commit and installer."""
+        data = dict(result)
+        if self.unexpected_plan:
+            data = {"plan": self.unexpected_plan.to_json(), "changed": False}
+        # A command that fails without a result gets neither a digest nor warnings.
+        if data:
+            if self.digest:
+                data["digest"] = self.digest.value
+            if self.warnings or "warnings" in data:
+                data["warnings"] = [*self.warnings, *data.get("warnings", ())]
+        if self._reports_commit:
+            data["commit"] = self.committed or None
+        if self.installer:
+            data["later"] = {**data.get("later", {}), **self._installer_advice()}
+            data["installer"] = hints.in_data(self.installer.model_dump(), key="later")
+        return data
+
     def _print_ending(self) -> None:
-        if self.digest and (self.plan_only or self.unexpected_plan):
-            typer.echo(f"digest: {self.digest}")
+        """Print the last lines of a result: the plan's digest, the commit, and the advice about the installer."""
+        if self.digest and self.digest.is_for_review:
+            typer.echo(f"digest: {self.digest.value}")
         if self.committed:
             typer.echo(f"committed the inventory as {self.committed[:12]}; to share it: git push")
-        for name, why in self._later().items():
+        for name, advice in self._installer_advice().items():
             # Not wrapped, so that its lines can be copied.
-            typer.secho(f"later: {name}: {hints.for_cluster(why)}", fg="yellow")
+            typer.secho(f"later: {name}: {hints.for_cluster(advice)}", fg="yellow")
 
-    def _later(self) -> dict[str, str]:
+    def _installer_advice(self) -> dict[str, str]:
+        """Return the advice about the installer that built the cluster, by its name; none for a mere plan."""
         update = self.installer
-        return {update.name: update.text} if update and update.state != "planned" else {}
+        if update is None or update.state == "planned":
+            return {}
+        return {update.name: update.text}
 
     def _text(self, message: str) -> str:
+        """Return ``message`` for people: long lists shortened unless --verbose, and the cluster added to commands."""
         return hints.for_cluster(shown(message, verbose=self.verbose))
 
     def _print_error(self, error: ScalerError) -> None:
+        """Print the message of ``error``, and its hint as the next step."""
         self.err.print(f"error: {self._text(error.message)}", style="red")
         if error.hint:
             first, *others = self._text(error.hint).split("\n")
@@ -199,22 +218,11 @@ class Report:
 
 
 @contextmanager
-def reporting(
-    command: str,
-    output: Output,
-    *,
-    plan: bool = False,
-    expect: str | None = None,
-    yes: bool = False,
-    verbose: bool = False,
-    commit: bool = False,
-) -> Iterator[Report]:
+def reporting(command: str, output: Output, *, verbose: bool = False, reports_commit: bool = False) -> Iterator[Report]:
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
-    report = Report(command, output, plan=plan, expect=expect, yes=yes, verbose=verbose, commit=commit)
+    report = Report(command, output, verbose=verbose, reports_commit=reports_commit)
     try:
-        if context := get_current_context(silent=True):
-            for warning in (*typed.check(context), *unused_options.warnings(command, context)):
-                report.warn(warning)
+        _check_command_line(report)
         with pins.for_command():
             yield report
     except ScalerError as e:
@@ -231,3 +239,13 @@ def reporting(
     except KeyboardInterrupt:
         # An interruption before or after a run: the engine handles those during a run.
         report.fail(AbortedError("interrupted", hint="if a run had started, the same command continues it"))
+
+
+def _check_command_line(report: Report) -> None:
+    """Warn of options that are repeated or have no effect; raises InputError for an ambiguous value."""
+    context = get_current_context(silent=True)
+    if context is None:
+        return
+    warnings = [*typed.check(context), *unused_options.warnings(report.command, context)]
+    for warning in warnings:
+        report.warn(warning)

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 from scaler.app import session as sessions
 from scaler.cli import run_change
 from scaler.cli.main import app
-from scaler.cli.options import host_by_address
+from scaler.cli.options import NewHostFlags
 from scaler.engine.lease import Lease
 from scaler.engine.lock import locked
 from scaler.errors import InputError
@@ -99,7 +99,7 @@ def test_a_name_that_is_not_a_host_name_is_refused_and_never_run(
 
 def test_all_mistakes_of_a_host_are_reported_together() -> None:
     with pytest.raises(InputError) as refused:
-        host_by_address(["999.1.1.1"], name="n_7", user="-R", port=0, key=None)
+        NewHostFlags(name="n_7", user="-R", port=0, key=None).host_by_address(["999.1.1.1"])
     for field in ("HOST:", "name:", "user:", "port:"):
         assert f"the command line: {field}" in refused.value.message
 
@@ -107,14 +107,14 @@ def test_all_mistakes_of_a_host_are_reported_together() -> None:
 def test_a_key_in_the_home_directory_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / "ops").touch()
-    host = host_by_address(["10.0.0.17"], name="n7", user="ops", port=2222, key=Path("~/ops"))
+    host = NewHostFlags(name="n7", user="ops", port=2222, key=Path("~/ops")).host_by_address(["10.0.0.17"])
     assert host is not None
     assert host.connection.key == tmp_path / "ops"
     assert (host.connection.user, host.connection.port) == ("ops", 2222)
 
 
 def test_an_ipv6_address_is_an_address() -> None:
-    host = host_by_address(["2001:db8:0::17"], name="n7", user="root", port=22, key=None)
+    host = NewHostFlags(name="n7", user="root", port=22, key=None).host_by_address(["2001:db8:0::17"])
     assert host is not None
     assert host.address == "2001:db8::17"
 

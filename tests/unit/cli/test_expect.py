@@ -60,7 +60,10 @@ def refusal(line: str, expected: str) -> dict[str, Any]:
 
 def test_every_command_that_plans_a_change_of_a_cluster_has_the_option_and_passes_it_on() -> None:
     planning: dict[str, Any] = {n: c for n, c in COMMANDS.items() if any("--plan" in p.opts for p in c.params)}
-    without = {name for name, each in planning.items() if "expect=expect" not in inspect.getsource(each.callback)}
+    without = {name for name, command in planning.items() if not any("--expect" in p.opts for p in command.params)}
+    assert without == {
+        name for name, command in planning.items() if "with changing(" not in inspect.getsource(command.callback)
+    }
     # A job plans again for each try, and its guards limit those plans.
     assert without == {*CHANGE_ONLY_THIS_MACHINE, "job run"}
 

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.cli.options import drain_of
+from scaler.cli.options import DrainFlags
 from scaler.errors import InputError
 from scaler.gateways.inventory import digest
 from tests.messages import naming
@@ -105,7 +105,7 @@ def test_the_same_command_finishes_what_failed_after_the_node_was_deleted(live: 
 
 
 def seconds(text: str) -> int:
-    return drain_of(text, force=False, delete_emptydir_data=False, ignore_daemonsets=True, keep_cordon=False).timeout
+    return DrainFlags(timeout=text).to_drain().timeout
 
 
 @pytest.mark.parametrize(("text", "expected"), [("300", 300), ("300s", 300), ("5m", 300), ("1h30m", 5400)])
