@@ -12,6 +12,9 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+# How many log entries a voting member may lag behind: one or two writes of every active client.
+MAX_LAG = 1000
+
 
 class MemberHealth(NamedTuple):
     """The state of a member at one moment; ``ours`` means that a run of scaler added it."""

@@ -1,6 +1,6 @@
-"""A reboot and a renewal of certificates that the release 4fe46c8 left unfinished are resumed.
+"""Maintenance that a release left unfinished is resumed.
 
-The release builds the cluster, once: three masters behind HAProxy, and a worker.
+4fe46c8 builds the cluster, once: three masters behind HAProxy, and a worker. 9430495 begins the commands that it added.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from tests.lab.certificates import Site, must_be_renewed
 from tests.lab.conftest import Cluster, create_hosts
 from tests.lab.controllers import LEASE_SECONDS, Controller, unlock
 from tests.lab.reboots import MASTERS, boots, cordoned, count_boots
+from tests.lab.relabel import RELABEL, older_patch
 from tests.lab.releases import extract, start, unfinished
 
 if TYPE_CHECKING:
@@ -63,10 +64,15 @@ def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
+def later_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return extract("9430495", tmp_path_factory.mktemp("9430495"))
+
+
+@pytest.fixture(scope="module")
 def cluster(release: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     lab.down(NAME)
     try:
-        cluster = create_hosts(NAME, tmp_path_factory.mktemp("state"), "--masters", "3", "--workers", "1")
+        cluster = create_hosts(NAME, tmp_path_factory.mktemp("state"), "--masters", "3", "--workers", "2")
         for argv in (["init"], ["add-master", "m2", "m3"], ["add-node", "n1"]):
             with start(cluster, release, *argv) as process:
                 output, _ = process.communicate()
@@ -154,6 +160,41 @@ def test_a_renewal_is_resumed_with_one_master_renewed_and_one_out_of_service(
     assert renewed.items() <= site.certificates().items()
     assert cluster.hosts["m1"].exec(["pidof", "kube-apiserver"]).out == api_server
     assert [name for name in NODES if "renewal" in cluster.hosts[name].exec(["ls", "/var/lib/scaler"]).out] == []
+
+
+def test_an_upgrade_is_resumed_with_one_master_upgraded_and_one_out_of_service(
+    cluster: Cluster, later_release: Path
+) -> None:
+    version = cluster.kubernetes
+    older = {"m1": "kube-apiserver", "m2": "kube-apiserver", "n1": "kubelet"}
+    for name, component in older.items():
+        cluster.hosts[name].exec(["python3", "-c", RELABEL, component, version, older_patch(version)])
+    cluster.scaler("status", "--wait", "1m", "--cluster", NAME)
+    run = kill_at(cluster, later_release, "upgrade", "--to", version, message="m2: restarting kube-apiserver")
+    assert disabled_backends(cluster) == ["m2"]
+
+    assert {"m2", "n1"} <= set(resume(cluster, run)["upgraded"])
+
+    for name, component in older.items():
+        host = cluster.hosts[name]
+        pid = host.exec(["pidof", component]).out.strip()
+        assert f"v{version}" in host.exec([f"/proc/{pid}/exe", "--version"]).out
+        assert host.exec(["find", "/var/lib/scaler", "-name", "upgrade-*"]).out == ""
+
+
+def test_a_move_to_a_vip_is_resumed_while_hosts_use_both_endpoints(cluster: Cluster, later_release: Path) -> None:
+    vip = str(cluster.hosts["m1"].subnet[-3])
+    argv = ("set-endpoint", "--vip", vip, "--loadbalancers", "lb1,n2")
+    run = kill_at(cluster, later_release, *argv, message="n1: restarting kubelet")
+    assert "endpoint" in cluster.hosts["n1"].exec(["ls", "/var/lib/scaler"]).out
+    assert vip not in cluster.variables.read_text()
+
+    resume(cluster, run)
+
+    assert f"{vip}:6443" in cluster.variables.read_text()
+    clients = cluster.hosts["n1"].exec(["ss", "-Htnp", "dst", f"{vip}:6443"]).out
+    assert ("kubelet" in clients, "kube-proxy" in clients) == (True, True)
+    assert [name for name in NODES if "endpoint" in cluster.hosts[name].exec(["ls", "/var/lib/scaler"]).out] == []
 
 
 def test_the_worker_of_the_release_leaves_and_joins_again_afterwards(cluster: Cluster) -> None:

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from scaler.errors import GuardError, PreflightError, StepError
 from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.ssh import host_script
-from scaler.gateways.timeouts import limit_text, seconds_for
+from scaler.gateways.timeouts import seconds_for
 from scaler.model.base import Value
-from scaler.model.etcd import NOSPACE
-from scaler.plan import quorum
+from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, NoUndo
+from scaler.steps.control_plane.restart import MEMBER_SECONDS, HostRestart
 from scaler.steps.etcd import health
 
 if TYPE_CHECKING:
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.steps.base import Failures, StepContext
 
-CATCH_UP_SECONDS = 120.0
 # The pause after a member, in which its clients connect again.
 PAUSE_SECONDS = 5.0
 # Beside the copy, etcd needs room for the next file of its write-ahead log.
@@ -36,27 +35,12 @@ class _Disk(Value):
 
 
 def must_allow(state: EtcdState, members: Sequence[Member] = ()) -> None:
-    """Raise GuardError without quorum, for an alarm other than NOSPACE, or if blocking a member would cost quorum.
-
-    One or two voting members have no quorum without one of them anyway, and a full etcd has no writes to lose.
-    """
-    voters, hint = (
-        state.voting_members,
-        "bring back the members that are down; see the state of each member: scaler status",
-    )
-    if lost := quorum.why_lost(health.quorum_members(state, ())):
-        raise GuardError(f"cannot defragment etcd: {lost}", hint=hint)
-    if other := sorted({alarm.called for alarm in state.alarms} - {NOSPACE}):
-        raise GuardError(f"cannot defragment etcd: it has the alarm {', '.join(other)}", hint="scaler status")
-    needed = quorum.quorum(len(voters))
-    for member in members if quorum.tolerance(len(voters)) and not state.is_full else ():
-        if len(state.healthy - {member.id}) < needed:
-            down = ", ".join(m.called for m in voters if m.id not in state.healthy)
-            raise GuardError(
-                f"etcd would lose quorum ({needed} of {len(voters)}) while {member.called} is defragmented; "
-                f"not healthy: {down}",
-                hint=hint,
-            )
+    """Raise GuardError if etcd cannot be defragmented at all, or if one of ``members`` may not stop answering."""
+    if refusal := may_stop.refuse_stop(state, None, may_stop.DEFRAG):
+        raise GuardError(f"cannot defragment etcd: {refusal.text}", hint=refusal.hint)
+    for member in members:
+        if refusal := may_stop.refuse_stop(state, member, may_stop.DEFRAG):
+            raise GuardError(f"cannot defragment {member.called}: {refusal.text}", hint=refusal.hint)
 
 
 def must_have_room(ssh: Ssh, host: Host, used_bytes: int) -> None:
@@ -127,29 +111,19 @@ class DefragmentMember(FixedDescription, NoUndo):
         member = state.at(health.peer_url(host))
         if member is None or member.id not in state.healthy:
             raise StepError(f"{host.name} is no healthy member of etcd any more", hint="scaler status")
-        must_allow(state, [member])
         before = state.status[member.id]
         must_have_room(context.ssh, host, before.db_size_in_use)
+        # A member that has fallen far behind gets the whole database from the leader.
+        seconds = seconds_for(before.db_size, MEMBER_SECONDS)
+        # No process ends, so the master stays in the load balancers.
+        pause = HostRestart(context, host, may_stop.DEFRAG, stops_member=True, member_seconds=seconds)
+
+        pause.guard()
         context.say(f"{host.name}: rewriting {before.db_size_in_use >> 20} MiB")
         context.etcd.defragment(member)
-        after = before
+        pause.wait_for_member()
 
-        def why_not_back() -> str:
-            nonlocal after
-            now = context.etcd.inspect()
-            if member.id not in now.healthy:
-                return now.why.get(member.id) or "it does not answer"
-            after = now.status[member.id]
-            lag = max(status.applied for status in now.status.values()) - after.applied
-            return f"it lags {lag} entries behind" if lag > health.MAX_LAG else ""
-
-        # A member that has fallen far behind gets the whole database from the leader.
-        seconds = seconds_for(before.db_size, CATCH_UP_SECONDS)
-        if why := health.converge(context.clock, why_not_back, timeout=seconds, every=1.0):
-            raise StepError(
-                f"{host.name} is not healthy {limit_text(seconds)} after it was defragmented: {why}",
-                hint=f"journalctl -u etcd on {host.name}",
-            )
+        after = context.etcd.status([member]).get(member.id, before)
         context.measures.setdefault("freed_bytes", {})[host.name] = max(before.db_size - after.db_size, 0)
         context.say(f"the database of {host.name} had {before.db_size >> 20} MiB, and has {after.db_size >> 20} MiB")
         if not state.is_full and host != context.plan.hosts[-1]:

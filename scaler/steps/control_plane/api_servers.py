@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
@@ -35,18 +34,24 @@ def is_ready(context: StepContext, host: Host) -> bool:
     return not why_not_ready(context, host)
 
 
-def must_be_ready(context: StepContext, host: Host) -> None:
+def must_be_ready(context: StepContext, host: Host, *, timeout: float = READY_SECONDS) -> None:
     """Wait until /readyz of ``host``'s API server is ok three times, a second apart; raises StepError with its log."""
-    latest = deque(["no answer yet"] * READY_TIMES, maxlen=READY_TIMES)
+    successes = 0
+    last_failure = "no answer yet"
 
-    def last_failure() -> str:
-        # Failed probes are repeated sooner.
-        context.clock.sleep(0 if latest[0] else 1.0 - _EVERY)
-        latest.appendleft(why_not_ready(context, host))
-        return next(filter(None, latest), "")
+    def why_not_stable() -> str:
+        nonlocal successes, last_failure
+        if successes:
+            # Together with the pause of wait_while, this makes a second. Failed probes are repeated sooner.
+            context.clock.sleep(1.0 - _EVERY)
+        failure = why_not_ready(context, host)
+        if failure:
+            successes = 0
+            last_failure = failure
+        else:
+            successes += 1
+        return "" if successes >= READY_TIMES else last_failure
 
-    if why := wait_while(context.clock, last_failure, timeout=READY_SECONDS, every=_EVERY):
-        raise StepError(
-            f"{host.name}: its API server is not ready after {limit_text(READY_SECONDS)}: {why}"
-            + log_excerpt(context, host, "kube-apiserver.service")
-        )
+    if why := wait_while(context.clock, why_not_stable, timeout=timeout, every=_EVERY):
+        log = log_excerpt(context, host, "kube-apiserver.service")
+        raise StepError(f"{host.name}: its API server is not ready after {limit_text(timeout)}: {why}{log}")

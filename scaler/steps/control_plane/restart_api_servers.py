@@ -10,11 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.facts import running
+from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, run_playbook, without
-from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
+from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
+from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.etcd.health import client_urls, peer_url
-from scaler.steps.load_balancers.backends import enable_if_ready, forget_removed, out_of_service
+from scaler.steps.load_balancers.backends import enable_if_ready, forget_removed
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -40,39 +42,44 @@ class ApiServersRestarted(FixedDescription):
         leaving = [host for host in hosts if context.plan.removes(host)]
         forget_removed(context, leaving)
         enable_if_ready(context, leaving)
+
         leaving_urls = {peer_url(host) for host in leaving}
-        members = [m for m in context.etcd.members() if not leaving_urls & set(m.peer_urls)]
-        for master in without(context.masters, {host.name for host in leaving}):
-            urls = client_urls(members, master)
-            known = running.read_flags(context.ssh, master).etcd_servers
-            if set(known) == set(urls):
-                play = partial(_play_on, context, master)
-                context.installer.masters.keep_etcd_servers(context.ssh, play, master, known)
-                continue
-            context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
-            _restart(context, master, urls)
+        staying_members = [member for member in context.etcd.members() if leaving_urls.isdisjoint(member.peer_urls)]
+        staying_masters = without(context.masters, {host.name for host in leaving})
+        for master in staying_masters:
+            _set_etcd_servers(context, master, client_urls(staying_members, master))
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Keep the lists, which are valid though incomplete; raises StepError if a disabled master is not ready."""
-        away = [host, *context.plan.leaving]
-        enable_if_ready(context, away)
-        for master in without(context.masters, {each.name for each in away}):
+        leaving = [host, *context.plan.leaving]
+        enable_if_ready(context, leaving)
+        leaving_names = {master.name for master in leaving}
+        for master in without(context.masters, leaving_names):
             if why := why_not_ready(context, master):
                 raise StepError(f"{master.name} may still be disabled in the load balancers: {why}")
 
 
-def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
-    installer, play = context.installer.masters, partial(_play_on, context, master)
-    with out_of_service(context, master) as disabled:
-        if disabled:
-            installer.write_etcd_servers(context.ssh, play, master, urls, restart=True)
-            must_be_ready(context, master)
-            return
+def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> None:
+    """Give the API server on ``master`` the members ``urls``; restart it if it runs with others."""
+    installer = context.installer.masters
+    play = partial(_play_on, context, master)
+    running_urls = running.read_flags(context.ssh, master).etcd_servers
+    if set(running_urls) == set(urls):
+        # Its files may have another list, which the next restart would use.
+        installer.keep_etcd_servers(context.ssh, play, master, running_urls)
+        return
+
+    context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
+    restart = HostRestart(context, master, may_stop.RESTART)
+    is_disabled = restart.take_out()
+    if is_disabled:
+        restart.finish(lambda: installer.write_etcd_servers(context.ssh, play, master, urls, restart=True))
+        return
+
     # No other master would answer during the restart, so it would be an outage. The running API server can keep its old
     # list, as long as one of its members stays.
-    known = running.read_flags(context.ssh, master).etcd_servers
-    if not set(known) & set(urls):
+    if set(running_urls).isdisjoint(urls):
         raise StepError(
             f"{master.name}: its API server has no member that stays in --etcd-servers, and cannot be restarted "
             "without an outage",
@@ -86,9 +93,11 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
 
 
 def _play_on(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
-    own = {"node_name": master.name, "node_ip": master.address, **variables}
-    if failure := run_playbook(context, playbook, "masters", [master], {master.name: own}).get(master.name):
-        raise StepError(failure)
+    """Run ``playbook`` on one master; raises StepError if it fails."""
+    host_variables = {"node_name": master.name, "node_ip": master.address, **variables}
+    failures = run_playbook(context, playbook, "masters", [master], {master.name: host_variables})
+    if master.name in failures:
+        raise StepError(failures[master.name])
 
 
 RESTART_API_SERVERS = ApiServersRestarted()

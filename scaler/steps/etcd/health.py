@@ -10,9 +10,8 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
-from scaler.model.etcd import NOSPACE
 from scaler.model.run_state import RunState
-from scaler.plan import quorum
+from scaler.plan import may_stop, quorum
 from scaler.steps.base import FixedDescription, NoUndo
 
 if TYPE_CHECKING:
@@ -30,11 +29,10 @@ HOLD_SECONDS = 6.0
 # After a change it is enough that all members agree; the next change waits for HOLD_SECONDS.
 AFTER_CHANGE_SECONDS = 2.0
 TIMEOUT_SECONDS = 30.0
-EVERY_SECONDS, _SHORTEST_PAUSE = 1.0, 0.1
+EVERY_SECONDS = 1.0
+_SHORTEST_PAUSE = 0.1
 # For this long after the check before the plan, one second of stability is enough.
 FRESH_SECONDS = 30.0
-# How many log entries a voting member may lag behind: one or two writes of every active client.
-MAX_LAG = 1000
 QUOTA_BYTES = 2 << 30
 MAX_FILL = 0.8
 # When planning found etcd to be stable (monotonic, seconds).
@@ -59,7 +57,6 @@ _HINTS = {
     Reason.UNKNOWN: "no member was changed; see the state of each member: scaler status",
     Reason.NO_QUORUM: "start the members that are down; see the state of each member: scaler status",
     Reason.LEARNER: "promote or remove it first: etcdctl member list, etcdctl member remove ID",
-    Reason.ALARM: "fix the cause before etcdctl alarm disarm; get the complete commands: scaler status",
     Reason.UNHEALTHY: "repair or remove the unhealthy member first",
 }
 
@@ -93,27 +90,33 @@ def client_url(host: Host) -> str:
 def quorum_members(state: EtcdState, ours: Collection[int]) -> list[quorum.MemberHealth]:
     """Return the members in the form that the quorum calculation needs."""
     return [
-        quorum.MemberHealth(m.called, voter=not m.learner, healthy=m.id in state.healthy, ours=m.id in ours)
-        for m in state.members
+        quorum.MemberHealth(
+            member.called, voter=not member.learner, healthy=member.id in state.healthy, ours=member.id in ours
+        )
+        for member in state.members
     ]
 
 
 def refuse_add(state: EtcdState, ours: Collection[int]) -> EtcdRefusal | None:
-    """Return why no member may be added now, with the quorum calculation; None if one may be added."""
+    """Return why no member may be added now, or None; ``ours`` are the IDs of the members that scaler added."""
     members = quorum_members(state, ours)
     why = quorum.refusal(members, quorum.MemberChange("add", "new"))
-    refused = _quorum_refusal(members, why) or _health_refusal(state, state.voting_members)
-    if refused:
-        return refused
-    size = max(state.status[m.id].db_size for m in state.voting_members)
+    return _quorum_refusal(members, why) or _health_refusal(state, state.voting_members) or _size_refusal(state)
+
+
+def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
+    """Refuse a new member if the largest database is close to the quota of any voting member."""
+    size = max(state.status[member.id].db_size for member in state.voting_members)
     for member in state.voting_members:
-        if is_full(size, quota := quota_of(state, member)):
-            whose = (
-                "etcd's default quota" if quota == QUOTA_BYTES else f"the quota of {member.called} ({quota >> 20} MiB)"
-            )
-            text = f"the database has {size >> 20} MiB, more than {MAX_FILL:.0%} of {whose}"
-            hint = "scaler defrag; if that frees too little, raise quota-backend-bytes"
-            return EtcdRefusal(Reason.UNHEALTHY, text, hint)
+        quota = quota_of(state, member)
+        if not is_full(size, quota):
+            continue
+        limit = f"the quota of {member.called} ({quota >> 20} MiB)"
+        if quota == QUOTA_BYTES:
+            limit = "etcd's default quota"
+        text = f"the database has {size >> 20} MiB, more than {MAX_FILL:.0%} of {limit}"
+        hint = "scaler defrag; if that frees too little, raise quota-backend-bytes"
+        return EtcdRefusal(Reason.UNHEALTHY, text, hint)
     return None
 
 
@@ -128,21 +131,24 @@ def is_full(size: int, quota: int) -> bool:
 
 
 def largest_quota(quotas: Iterable[int]) -> int:
-    """Return the quota that allows the most."""
+    """Return the quota that allows the most; a negative one is no limit, and beats all others."""
     return max(quotas, key=lambda quota: (quota < 0, quota), default=QUOTA_BYTES)
 
 
 def with_quotas(etcd: Etcd, state: EtcdState) -> EtcdState:
     """Return ``state`` with the quotas of members before etcd 3.6, whose status has none."""
-    old = [m for m in state.members if m.id in state.status and not state.status[m.id].quota]
-    read = {m.id: state.status[m.id].model_copy(update={"quota": etcd.quota(m)}) for m in old}
-    return state.model_copy(update={"status": state.status | read})
+    statuses = dict(state.status)
+    for member in state.members:
+        status = statuses.get(member.id)
+        if status and not status.quota:
+            statuses[member.id] = status.model_copy(update={"quota": etcd.quota(member)})
+    return state.model_copy(update={"status": statuses})
 
 
 def read_quotas(etcd: Etcd) -> dict[str, int]:
     """Return the quota of each voting member that answers, by its name."""
     state = with_quotas(etcd, etcd.inspect())
-    return {m.called: quota_of(state, m) for m in state.voting_members if m.id in state.status}
+    return {member.called: quota_of(state, member) for member in state.voting_members if member.id in state.status}
 
 
 def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[str]) -> EtcdRefusal | None:
@@ -151,13 +157,17 @@ def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[st
     Errors of these members alone do not count.
     """
     members = quorum_members(state, ours)
-    leaving = [m.called for m in state.members if set(going) & set(m.peer_urls)]
-    refusal = quorum.order_removals(members, leaving)[1] if leaving else quorum.why_lost(members)
-    staying = [m for m in state.voting_members if m.called not in leaving and m.id in state.healthy]
+    leaving = [member.called for member in state.members if set(going) & set(member.peer_urls)]
+    if leaving:
+        _, refusal = quorum.order_removals(members, leaving)
+    else:
+        refusal = quorum.why_lost(members)
+    staying = [member for member in state.voting_members if member.called not in leaving and member.id in state.healthy]
     return _quorum_refusal(members, refusal) or _health_refusal(state, staying)
 
 
 def _quorum_refusal(members: Collection[quorum.MemberHealth], text: str) -> EtcdRefusal | None:
+    """Return the ``text`` of a refusal by the quorum calculation with its kind of reason; None for an empty text."""
     if not text:
         return None
     if quorum.why_lost(members):
@@ -167,19 +177,17 @@ def _quorum_refusal(members: Collection[quorum.MemberHealth], text: str) -> Etcd
 
 def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal | None:
     """Return which of ``voters`` has an alarm or lags behind, or that there is no leader; None if all is healthy."""
-    by_id = {m.id: m.called for m in voters}
-    others = {m.id for m in state.members} - set(by_id)
-    alarms = [alarm for alarm in state.alarms if alarm.member not in others]
+    ignored_ids = {member.id for member in state.members if member not in voters}
+    alarms = [alarm for alarm in state.alarms if alarm.member not in ignored_ids]
     if alarms:
-        raised = ", ".join(f"{alarm.called} of {by_id.get(alarm.member, alarm.member)}" for alarm in alarms)
-        if all(alarm.called == NOSPACE for alarm in alarms):
-            return EtcdRefusal(Reason.ALARM, f"etcd is full and takes no writes (alarm {raised})", "scaler defrag")
-        return EtcdRefusal(Reason.ALARM, f"etcd has an alarm: {raised}")
+        refusal = may_stop.describe_alarms(state, alarms)
+        return EtcdRefusal(Reason.ALARM, refusal.text, refusal.hint)
     if state.leader is None:
         return EtcdRefusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
-    applied = [state.status[m.id].applied for m in voters]
-    if max(applied) - min(applied) > MAX_LAG:
-        return EtcdRefusal(Reason.UNHEALTHY, f"a voting member lags {max(applied) - min(applied)} entries behind")
+    applied = [state.status[member.id].applied for member in voters]
+    lag = max(applied) - min(applied)
+    if lag > quorum.MAX_LAG:
+        return EtcdRefusal(Reason.UNHEALTHY, f"a voting member lags {lag} entries behind")
     return None
 
 
@@ -197,38 +205,82 @@ def wait_until_stable(
     alone do not count. Raises UnstableError if etcd is not stable within half a minute, or at once if waiting cannot
     help. If a host refuses the login, that error is raised.
     """
-    end, pause = clock.monotonic() + scaled(TIMEOUT_SECONDS), 0.0
-    stable: list[tuple[float, EtcdState]] = []  # The samples since the last refusal or election, with their times.
+    watch = _StabilityWatch(etcd, clock, ours, hold=hold, going=going)
+    # The watch pauses by itself.
+    if refusal := wait_while(clock, watch.poll, timeout=TIMEOUT_SECONDS + hold, every=0):
+        raise _unstable_error(refusal, going)
+    return watch.stable_samples[-1].state
 
-    def refusal() -> EtcdRefusal | None:
-        nonlocal pause
-        clock.sleep(pause)
-        began, sample, now = clock.monotonic(), _inspect(etcd, ours, going), clock.monotonic()
-        pause = EVERY_SECONDS
-        if isinstance(sample, EtcdRefusal):
-            if sample.reason in _PERMANENT or now >= end:
-                raise _unstable_error(sample, going)
-            stable.clear()
-            return sample
-        if stable and _term(stable[-1][1]) != _term(sample):
-            stable.clear()
-        stable.append((now, sample))
-        needed = min(hold, AFTER_CHANGE_SECONDS) if going and not any(map(sample.at, going)) else hold
-        left = stable[0][0] + needed - now
-        # The last sample ends when the time is over, not up to a second later.
-        pause = min(pause, max(left - (now - began), _SHORTEST_PAUSE))
-        return None if left <= 0 else EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
-    if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=0):
-        raise _unstable_error(refused, going)
-    return stable[-1][1]
+class _Sample(NamedTuple):
+    """The state of etcd, and when it was read (monotonic, seconds)."""
+
+    state: EtcdState
+    read_at: float
+
+
+class _StabilityWatch:
+    """Measure for how long etcd has been stable; the arguments are those of ``wait_until_stable``."""
+
+    def __init__(
+        self, etcd: Etcd, clock: Clock, ours: Collection[int], *, hold: float, going: Collection[str] | None
+    ) -> None:
+        self._etcd = etcd
+        self._clock = clock
+        self._own_ids = ours
+        self._hold_seconds = hold
+        self._leaving_urls = going
+        self._deadline = clock.monotonic() + scaled(TIMEOUT_SECONDS)
+        self._pause_seconds = 0.0
+        # The samples since the last refusal or election.
+        self.stable_samples: list[_Sample] = []
+
+    def poll(self) -> EtcdRefusal | None:
+        """Read etcd after a pause; return None once it has been stable for long enough."""
+        self._clock.sleep(self._pause_seconds)
+        began = self._clock.monotonic()
+        result = _inspect(self._etcd, self._own_ids, self._leaving_urls)
+        now = self._clock.monotonic()
+
+        if isinstance(result, EtcdRefusal):
+            if result.reason in _PERMANENT or now >= self._deadline:
+                raise _unstable_error(result, self._leaving_urls)
+            self.stable_samples.clear()
+            self._pause_seconds = EVERY_SECONDS
+            return result
+
+        stable_seconds = self._record(_Sample(result, now))
+        missing_seconds = self._needed_seconds(result) - stable_seconds
+        if missing_seconds <= 0:
+            return None
+        # Shorten the last pause, so that the last read ends when the time is over.
+        read_seconds = now - began
+        last_pause = max(missing_seconds - read_seconds, _SHORTEST_PAUSE)
+        self._pause_seconds = min(EVERY_SECONDS, last_pause)
+        # This is reported only at the timeout. Only elections keep a healthy etcd from being stable for that long.
+        return EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
+
+    def _record(self, sample: _Sample) -> float:
+        """Add a healthy ``sample``, and return the seconds since the last refusal or election."""
+        if self.stable_samples and _term(self.stable_samples[-1].state) != _term(sample.state):
+            self.stable_samples.clear()
+        self.stable_samples.append(sample)
+        return sample.read_at - self.stable_samples[0].read_at
+
+    def _needed_seconds(self, state: EtcdState) -> float:
+        """Return for how long etcd must be stable: shorter if the leaving members are removed already."""
+        if self._leaving_urls and not any(state.at(url) for url in self._leaving_urls):
+            return min(self._hold_seconds, AFTER_CHANGE_SECONDS)
+        return self._hold_seconds
 
 
 def _term(state: EtcdState) -> int:
+    """Return raft's newest term, which each election raises; -1 if no member answers."""
     return max((status.header.raft_term for status in state.status.values()), default=-1)
 
 
 def _unstable_error(refused: EtcdRefusal, going: Collection[str] | None) -> UnstableError:
+    """Return the error for a refusal; ``going`` are the peer URLs of a removal, and None for an addition."""
     state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
     change = "add" if going is None else "remove"
     waited = "" if refused.reason in _PERMANENT else f"; waited {limit_text(TIMEOUT_SECONDS)}"
@@ -247,8 +299,10 @@ def _inspect(etcd: Etcd, ours: Collection[int], going: Collection[str] | None) -
         raise
     except ScalerError as e:
         return EtcdRefusal(Reason.UNKNOWN, e.message, e.hint)
-    refusal = refuse_add(with_quotas(etcd, state), ours) if going is None else refuse_removal(state, ours, going)
-    return refusal or state
+    # Only a removal has the peer URLs of leaving members.
+    if going is None:
+        return refuse_add(with_quotas(etcd, state), ours) or state
+    return refuse_removal(state, ours, going) or state
 
 
 def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 0.25) -> str:
@@ -272,7 +326,8 @@ def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every:
 def time_two_voters(context: StepContext) -> None:
     """After a change of members, measure for how long etcd has two voting members, and so tolerates no failure."""
     now = context.clock.monotonic()
-    if (since := context[_TWO_VOTERS_AT]) is not None:
+    since = context[_TWO_VOTERS_AT]
+    if since is not None:
         context.measures["two_voters_seconds"] = round(now - since, 1)
     voters = sum(not member.learner for member in context.etcd.members())
     context[_TWO_VOTERS_AT] = now if voters == 2 else None  # noqa: PLR2004 - two
@@ -289,24 +344,27 @@ def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) 
 
 def client_urls(members: Sequence[Member], first: Host | None = None) -> list[str]:
     """Return the client URLs of all voting members, beginning with the one on ``first``."""
-    urls = sorted(m.client_urls[0] for m in members if not m.learner and m.client_urls)
-    mine = client_url(first) if first else ""
-    return [url for url in urls if url == mine] + [url for url in urls if url != mine]
+    urls = sorted(member.client_urls[0] for member in members if not member.learner and member.client_urls)
+    if first and client_url(first) in urls:
+        urls.remove(client_url(first))
+        urls.insert(0, client_url(first))
+    return urls
 
 
 def data_difference(etcd: Etcd, state: EtcdState) -> str:
     """Return how the data of the healthy voting members differs at one revision; empty if it does not."""
-    healthy = [m for m in state.voting_members if m.id in state.healthy]
-    revision = min(state.status[m.id].header.revision for m in healthy)
+    healthy = [member for member in state.voting_members if member.id in state.healthy]
+    revision = min(state.status[member.id].header.revision for member in healthy)
     hashes = etcd.hashes(healthy, revision)
-    compacted = max((each.compact_revision for each in hashes.values()), default=0)
     # Members compact at different times; their digests are comparable only at the same compact revision.
-    comparable = {m.called: hashes[m.id].hash for m in healthy if m.id in hashes}
-    same_revision = all(each.compact_revision == compacted for each in hashes.values())
-    if same_revision and len(set(comparable.values())) > 1:
-        digests = ", ".join(f"{name} {digest:x}" for name, digest in comparable.items())
-        return f"the members' data differs at revision {revision}: {digests}"
-    return ""
+    compact_revisions = {response.compact_revision for response in hashes.values()}
+    if len(compact_revisions) > 1:
+        return ""
+    digests = {member.called: hashes[member.id].hash for member in healthy if member.id in hashes}
+    if len(set(digests.values())) <= 1:
+        return ""
+    listing = ", ".join(f"{name} {digest:x}" for name, digest in digests.items())
+    return f"the members' data differs at revision {revision}: {listing}"
 
 
 class WaitForEtcd(FixedDescription, NoUndo):
@@ -317,15 +375,11 @@ class WaitForEtcd(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
-        fresh = context.clock.monotonic() - context[STABLE_AT] < FRESH_SECONDS
-        leaving = [host for host in hosts if context.plan.removes(host)]
-        wait_until_stable(
-            context.etcd,
-            context.clock,
-            context.own_members,
-            hold=1.0 if fresh else HOLD_SECONDS,
-            going=[peer_url(host) for host in leaving] if leaving else None,
-        )
+        seconds_since_check = context.clock.monotonic() - context[STABLE_AT]
+        hold = 1.0 if seconds_since_check < FRESH_SECONDS else HOLD_SECONDS
+        leaving_urls = [peer_url(host) for host in hosts if context.plan.removes(host)]
+        wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold, going=leaving_urls or None)
+        # The members change next, so the check of the plan does not count again.
         context[STABLE_AT] = float("-inf")
         return {}
 

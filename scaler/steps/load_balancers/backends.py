@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager, suppress
+from enum import Enum, auto
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -13,12 +14,12 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import run_playbook
+from scaler.steps.base import run_playbook, without
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.takeover import holds_vip, must_have_no_clients
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from scaler.drivers.lb import Backend, Balancer, BalancerClients, LoadBalancer, Play
     from scaler.model.inventory import Cluster, Host, Settings
@@ -73,24 +74,36 @@ def reachable_balancers(context: StepContext, away: Collection[str] = ()) -> lis
 
 def read_backends(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
     """Return the backends of each load balancer; those that are down are left out from now on."""
-    driver, lb_clients = driver_of(context), clients(context)
-    queried = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
-    results = run_each(queried, lambda name: driver.serving(lb_clients, queried[name]))
-    errors = {name: result for name, result in results.items() if isinstance(result, ScalerError)}
-    for name, error in errors.items():
-        if not _may_be_down(context, queried[name], error):
-            raise error
+    driver = driver_of(context)
+    lb_clients = clients(context)
+    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
+    results = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
+
+    backends = {}
+    errors = {}
+    for name, result in results.items():
+        if not isinstance(result, ScalerError):
+            backends[name] = result
+        elif _may_be_down(context, balancers[name], result):
+            errors[name] = result
+        else:
+            raise result
     if errors:
         leave_out(context, errors)
-    return {name: result for name, result in results.items() if not isinstance(result, ScalerError)}
+    return backends
 
 
 def _may_be_down(context: StepContext, balancer: Balancer, error: ScalerError) -> bool:
-    """Return whether ``balancer`` may be down; for the group ``loadbalancers``, ``leave_out`` checks the clients."""
+    """Return whether the ``error`` of reading ``balancer`` can mean that the load balancer is down."""
     if not isinstance(error, StepError):
         return isinstance(error, UnreachableError)
+    # The host answers, but its backends cannot be read.
+    if balancer.host in context.cluster.loadbalancers:
+        # For these hosts, leave_out verifies that no client uses them.
+        return True
     probe = partial(driver_of(context).probe, clients(context), balancer)
-    return balancer.host in context.cluster.loadbalancers or bool(catch_error(probe))
+    probe_failure = catch_error(probe)
+    return bool(probe_failure)
 
 
 def serving_balancers(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
@@ -121,36 +134,55 @@ def unless_down(context: StepContext, balancer: Balancer, *, reloads: bool = Fal
     except ScalerError:
         if balancer.host is None or context.plan.creates_cluster:
             raise
-        if reloads and not isinstance(catch_error(partial(context.ssh.run, balancer.host, ["true"])), UnreachableError):
+        if reloads and not _is_unreachable(context, balancer.host):
             raise
-        others = {each.name for each in reachable_balancers(context, [balancer.name])}
-        if read_backends(context, others):
+        # Read only this load balancer. If it is down, the result is empty, and it is left out from now on.
+        other_names = {other.name for other in reachable_balancers(context, away=[balancer.name])}
+        still_serves = bool(read_backends(context, away=other_names))
+        if still_serves:
             raise
+
+
+def _is_unreachable(context: StepContext, host: Host) -> bool:
+    """Return whether SSH gets no connection to ``host``."""
+    result = catch_error(lambda: context.ssh.run(host, ["true"]))
+    return isinstance(result, UnreachableError)
 
 
 def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str]:
-    """Describe where and in which files the backends are changed, and what is waited for."""
-    last = ", the holder of the VIP last" if settings.vip else ""
-    where = f"one load balancer after another{last}"
-    if settings.balancer_on_each_node:
-        on_masters = settings.masters_are_nodes and settings.local_balancer_on_masters
-        masters = " and each master" if settings.loadbalancer == "existing-local" and on_masters else ""
-        where = f"the load balancer on each worker{masters}, one first and then in batches"
-    files = ", ".join(plan.balancer_files) or lb.driver_for(settings.loadbalancer).configuration
-    edit = [f"Change only the lines that name masters in {files}; changes made by hand are kept."] if files else []
-    return [
-        f"Validate and reload {where}.",
+    """Describe a change of backends for the plan; ``masters_up`` is the condition that is waited for, in words."""
+    lines = [
+        f"Validate and reload {_describe_order(settings)}.",
         f"Wait until {masters_up} and the API answers through the load balancer.",
-        *edit,
     ]
+    files = ", ".join(plan.balancer_files) or lb.driver_for(settings.loadbalancer).configuration
+    if files:
+        lines.append(f"Change only the lines that name masters in {files}; changes made by hand are kept.")
+    return lines
+
+
+def _describe_order(settings: Settings) -> str:
+    """Describe which load balancers are changed, and in which order."""
+    if settings.balancer_on_each_node:
+        hosts = "each worker"
+        on_masters = settings.masters_are_nodes and settings.local_balancer_on_masters
+        if settings.loadbalancer == "existing-local" and on_masters:
+            hosts += " and each master"
+        return f"the load balancer on {hosts}, one first and then in batches"
+    if settings.vip:
+        return "one load balancer after another, the holder of the VIP last"
+    return "one load balancer after another"
 
 
 def vip_holder_last(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:
     """Return the load balancers, the holder of the VIP last: errors in a change then show on a standby first."""
     if not context.cluster.settings.vip:
         return list(balancers)
-    holds = on_each([each.host for each in balancers if each.host], partial(holds_vip, context))
-    return sorted(balancers, key=lambda each: holds.get(each.name) is True)
+    hosts = [balancer.host for balancer in balancers if balancer.host]
+    results = on_each(hosts, partial(holds_vip, context))
+    # A result can also be an error.
+    holders = {name for name, result in results.items() if result is True}
+    return sorted(balancers, key=lambda balancer: balancer.name in holders)
 
 
 def _leaving_addresses(context: StepContext) -> set[str]:
@@ -163,70 +195,79 @@ def must_serve(
     masters: Sequence[Host],
     down: Sequence[Host] = (),
     *,
-    enabled: Host | None = None,
+    exactly: bool = True,
 ) -> None:
-    """Wait until the load balancer's backends are exactly ``masters``, and the API answers through the load balancer.
+    """Wait until ``masters`` are backends of the load balancer, and the API answers through the load balancer.
 
     All must be up, except those known to be ``down``, and leaving ones: a broken API server is a reason to remove one.
-    If only one master was ``enabled``, the other backends may be stale.
+    With ``exactly``, the load balancer must have no other backend.
     """
-    driver, lb_clients = driver_of(context), clients(context)
+    driver = driver_of(context)
+    lb_clients = clients(context)
     wanted = {master.address for master in masters}
-    leaving = _leaving_addresses(context) | {master.address for master in down}
+    may_be_down = _leaving_addresses(context) | {master.address for master in down}
 
-    def problem() -> str:
+    def why_not_serving() -> str:
         try:
             backends = driver.serving(lb_clients, balancer)
-            staying = [b for b in backends if b.address in wanted - leaving]
-            if failing := [f"{b.address} ({b.reason})" if b.reason else b.address for b in staying if not b.up]:
-                return f"down: {', '.join(failing)}"
-            found = {backend.address for backend in backends}
-            if others := {enabled.address} - found if enabled else found ^ wanted:
-                return f"differs in {', '.join(sorted(others))}"
-            return driver.probe(lb_clients, balancer)
-        except ScalerError as e:
-            return e.message or e.kind
+            if not exactly:
+                backends = tuple(backend for backend in backends if backend.address in wanted)
+            return _compare_backends(backends, wanted, may_be_down) or driver.probe(lb_clients, balancer)
+        except ScalerError as error:
+            return error.message or error.kind
 
-    if why := wait_while(context.clock, problem, timeout=UP_SECONDS, every=0.25):
-        why += f"; waited {limit_text(UP_SECONDS)}"
-        raise StepError(f"{balancer.name} does not serve {', '.join(m.name for m in masters)}: {why}")
+    if why := wait_while(context.clock, why_not_serving, timeout=UP_SECONDS, every=0.25):
+        names = ", ".join(master.name for master in masters)
+        raise StepError(f"{balancer.name} does not serve {names}: {why}; waited {limit_text(UP_SECONDS)}")
 
 
-@contextmanager
-def out_of_service(context: StepContext, master: Host, down: Sequence[Host] = ()) -> Iterator[bool]:
-    """Disable ``master`` for a restart, then enable it and wait until all masters but those ``down`` are served.
+def _compare_backends(backends: Sequence[Backend], wanted: set[str], may_be_down: set[str]) -> str:
+    """Return which ``wanted`` addresses are down, or else which are missing or surplus; empty if none is."""
+    required = wanted - may_be_down
+    down = []
+    for backend in backends:
+        if backend.address in required and not backend.up:
+            reason = f" ({backend.reason})" if backend.reason else ""
+            down.append(backend.address + reason)
+    if down:
+        return f"down: {', '.join(down)}"
+    differences = wanted.symmetric_difference(backend.address for backend in backends)
+    if differences:
+        return f"differs in {', '.join(sorted(differences))}"
+    return ""
 
-    Yields whether it is disabled, which the only backend is not. After an error, it stays disabled.
-    """
-    aside = {balancer.name: balancer for balancer in disable(context, master)}
-    if not aside:
-        yield False
-        return
-    try:
-        must_answer(context)
-    except ScalerError:
-        enable(context, list(aside.values()), master)
-        raise
-    try:
-        yield True
-    except ScalerError as e:
-        raise StepError(
-            f"{master.name}: {e.message}\n{', '.join(aside)} send nothing to it until this command is run again",
-            hint=e.hint,
-        ) from e
-    enable(context, list(aside.values()), master)
 
-    def wait(name: str) -> None:
-        with unless_down(context, aside[name]):
-            must_serve(context, aside[name], context.masters, down, enabled=master)
+def must_be_up(context: StepContext, balancers: Sequence[Balancer], master: Host) -> None:
+    """Wait until each of ``balancers`` that is not down sends requests to ``master``."""
+    serving = [balancer for balancer in balancers if balancer.name not in context.balancers_down]
+    _on_each_balancer(context, serving, lambda balancer: must_serve(context, balancer, [master], exactly=False))
 
-    serving = [name for name in aside if name not in context.balancers_down]
-    for error in filter(None, run_each(serving, wait, at_once=_at_once(driver_of(context))).values()):
-        raise error
+
+def _on_each_balancer(context: StepContext, balancers: Sequence[Balancer], work: Callable[[Balancer], None]) -> None:
+    """Call ``work`` for all ``balancers``; raises the first error of one that is not down."""
+    by_name = {balancer.name: balancer for balancer in balancers}
+
+    def work_on(name: str) -> None:
+        with unless_down(context, by_name[name]):
+            work(by_name[name])
+
+    results = run_each(by_name, work_on, at_once=_at_once(driver_of(context)))
+    for result in results.values():
+        if isinstance(result, ScalerError):
+            raise result
+
+
+class _Disabling(Enum):
+    """The results of disabling a master in one load balancer."""
+
+    DISABLED = auto()
+    # The master is no backend, or the load balancer is down.
+    NOT_NEEDED = auto()
+    ONLY_BACKEND = auto()
 
 
 def disable(context: StepContext, master: Host) -> list[Balancer]:
-    """Disable ``master`` in each load balancer that has it as a backend; return these, for ``enable``.
+    """Disable ``master`` in each load balancer that has it as a backend; return those load balancers.
 
     A disabled master gets no new connections. The result is empty if no load balancer has another backend. If only some
     have another one, if no other backend is up, or if a load balancer cannot be changed, ``master`` is enabled again
@@ -234,37 +275,41 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
     """
     balancers = {balancer.name: balancer for balancer in serving_balancers(context)}
 
-    def disable_in(name: str) -> bool | None:
+    def disable_in(name: str) -> _Disabling:
         with unless_down(context, balancers[name]):
             return _disable(context, balancers[name], master)
-        return False
+        # unless_down has swallowed the error of a load balancer that is down.
+        return _Disabling.NOT_NEEDED
 
     results = run_each(balancers, disable_in, at_once=_at_once(driver_of(context)))
-    disabled = [balancers[name] for name, result in results.items() if result is True]
-    refusals = [result.message for result in results.values() if isinstance(result, ScalerError)]
-    refusals += [
-        f"{master.name} is the only backend of {name}"
-        for name, result in results.items()
-        if result is None and disabled
-    ]
+    disabled = [balancers[name] for name, result in results.items() if result is _Disabling.DISABLED]
+    refusals = []
+    for name, result in results.items():
+        if isinstance(result, ScalerError):
+            refusals.append(result.message)
+        elif result is _Disabling.ONLY_BACKEND and disabled:
+            refusals.append(f"{master.name} is the only backend of {name}")
     if refusals:
         enable(context, disabled, master)
         raise StepError("; ".join(refusals))
     return disabled
 
 
-def _disable(context: StepContext, balancer: Balancer, master: Host) -> bool | None:
-    """Disable ``master`` in one load balancer; return whether it was a backend, None if no other can serve."""
-    driver, lb_clients = driver_of(context), clients(context)
-    served = driver.serving(lb_clients, balancer)
-    if master.address not in {backend.address for backend in served}:
-        return False
-    if not _others_up(served, master) and not _enable_others(context, balancer, master):
-        if {backend.address for backend in served} <= {master.address, *_leaving_addresses(context)}:
-            return None
+def _disable(context: StepContext, balancer: Balancer, master: Host) -> _Disabling:
+    """Disable ``master`` in one load balancer; raises StepError if its other backends are all down."""
+    driver = driver_of(context)
+    lb_clients = clients(context)
+    backends = driver.serving(lb_clients, balancer)
+    addresses = {backend.address for backend in backends}
+    if master.address not in addresses:
+        return _Disabling.NOT_NEEDED
+    if _others_up(backends, master) or _enable_others(context, balancer, master):
+        driver.set_aside(lb_clients, balancer, context.masters, master)
+        return _Disabling.DISABLED
+    other_addresses = addresses - {master.address} - _leaving_addresses(context)
+    if other_addresses:
         raise StepError(f"{balancer.name} has no master up but {master.name}, which stays in it")
-    driver.set_aside(lb_clients, balancer, context.masters, master)
-    return True
+    return _Disabling.ONLY_BACKEND
 
 
 def _others_up(served: Sequence[Backend], master: Host) -> bool:
@@ -273,33 +318,28 @@ def _others_up(served: Sequence[Backend], master: Host) -> bool:
 
 def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bool:
     """Enable the other ready masters, which an earlier run may have left disabled; return whether one is up."""
-    driver, lb_clients = driver_of(context), clients(context)
+    driver = driver_of(context)
+    lb_clients = clients(context)
     ready = [other for other in context.masters if other.name != master.name and is_ready(context, other)]
+    if not ready:
+        return False
     for other in ready:
         # A master that is not a backend of this load balancer was not disabled there.
         with suppress(StepError):
             driver.enable(lb_clients, balancer, [*ready, master], other)
-    return bool(ready) and not wait_while(
-        context.clock,
-        lambda: not _others_up(driver.serving(lb_clients, balancer), master),
-        timeout=UP_SECONDS,
-        every=0.5,
-    )
+
+    def are_all_down() -> bool:
+        return not _others_up(driver.serving(lb_clients, balancer), master)
+
+    stay_down = wait_while(context.clock, are_all_down, timeout=UP_SECONDS, every=0.5)
+    return not stay_down
 
 
 def enable(context: StepContext, balancers: Sequence[Balancer], master: Host) -> None:
     """Enable ``master`` in ``balancers`` again; raises the error of the first one that cannot be changed."""
-    by_name = {balancer.name: balancer for balancer in balancers}
-    driver, lb_clients = driver_of(context), clients(context)
-
-    def enable_in(name: str) -> None:
-        with unless_down(context, by_name[name]):
-            driver.enable(lb_clients, by_name[name], context.masters, master)
-
-    results = run_each(by_name, enable_in, at_once=_at_once(driver))
-    for result in results.values():
-        if isinstance(result, ScalerError):
-            raise result
+    driver = driver_of(context)
+    lb_clients = clients(context)
+    _on_each_balancer(context, balancers, lambda balancer: driver.enable(lb_clients, balancer, context.masters, master))
 
 
 def enable_if_ready(context: StepContext, leaving: Sequence[Host]) -> None:
@@ -308,36 +348,45 @@ def enable_if_ready(context: StepContext, leaving: Sequence[Host]) -> None:
     Load balancers that do not answer, and masters that are not their backends, are skipped: if a later step needs them,
     it reports the error.
     """
-    driver, lb_clients = driver_of(context), clients(context)
-    away = {host.name for host in leaving}
-    ready = [m for m in context.masters if m.name not in away and is_ready(context, m)]
-    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
+    driver = driver_of(context)
+    lb_clients = clients(context)
+    leaving_names = {host.name for host in leaving}
+    ready_masters = [master for master in without(context.masters, leaving_names) if is_ready(context, master)]
+    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
 
     def enable_in(name: str) -> None:
-        backends = driver.serving(lb_clients, balancers[name])
-        listed = [m for m in context.masters if m.address in {backend.address for backend in backends}]
-        up = {backend.address for backend in backends if backend.up}
-        for master in ready:
-            if master.address not in up:
-                listed = [*(m for m in listed if m.name != master.name), master]
-                with suppress(StepError):
-                    driver.enable(lb_clients, balancers[name], listed, master)
+        is_up = {backend.address: backend.up for backend in driver.serving(lb_clients, balancers[name])}
+        # Some drivers enable a master by writing the whole list of backends.
+        listed_masters = [master for master in context.masters if master.address in is_up]
+        for master in ready_masters:
+            if is_up.get(master.address):
+                continue
+            if master not in listed_masters:
+                listed_masters.append(master)
+            with suppress(StepError):
+                driver.enable(lb_clients, balancers[name], listed_masters, master)
 
     run_each(balancers, enable_in, at_once=_at_once(driver))
 
 
 def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
     """Remove the ``leaving`` masters from ``context.masters`` that an earlier run removed from all load balancers."""
-    driver, lb_clients = driver_of(context), clients(context)
-    away = {host.name for host in leaving}
-    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
-    if not away or not balancers:
+    driver = driver_of(context)
+    lb_clients = clients(context)
+    leaving_names = {host.name for host in leaving}
+    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
+    if not leaving or not balancers:
         return
+
     results = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
-    if any(isinstance(serving, ScalerError) for serving in results.values()):
-        return
-    known = {backend.address for serving in results.values() for backend in serving}  # type: ignore[union-attr]
-    context.masters[:] = [master for master in context.masters if master.name not in away or master.address in known]
+    backend_addresses: set[str] = set()
+    for result in results.values():
+        if isinstance(result, ScalerError):
+            # This load balancer may still have them.
+            return
+        backend_addresses.update(backend.address for backend in result)
+    removed_names = {host.name for host in leaving if host.address not in backend_addresses}
+    context.masters[:] = without(context.masters, removed_names)
 
 
 def _at_once(driver: LoadBalancer) -> int:

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import GuardError, ScalerError, StepError
+from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import APISERVER, ETCD, Restarts
-from scaler.plan.quorum import quorum
+from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 from scaler.steps.control_plane.api_servers import is_ready, must_be_ready
-from scaler.steps.etcd.health import converge
-from scaler.steps.load_balancers.backends import enable_if_ready, out_of_service, read_backends
+from scaler.steps.control_plane.restart import HostRestart
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -23,7 +22,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
-ETCD_SECONDS = 60.0
 API_SECONDS = 90.0
 
 
@@ -53,68 +51,30 @@ class RenewControlPlane(FixedDescription):
 
 
 def _restart_in_turn(context: StepContext, host: Host, *, interrupted: bool) -> None:
-    restarts, master = Restarts(context, host), context.is_master(host)
-    if interrupted and master:
-        # An earlier run may have left it disabled, or in the middle of its restart.
-        if APISERVER not in restarts.pending:
-            must_be_ready(context, host)
-        enable_if_ready(context, ())
-    healthy = _must_spare_member(context, host) if ETCD in restarts.pending and not restarts.is_down(ETCD) else 0
-    if master and {ETCD, APISERVER} & set(restarts.pending):
-        down = without(context.masters, {host.name, *_serving(context)})
-        with out_of_service(context, host, down):
-            _restart_member(context, host, restarts, healthy)
-            restarts.restart([APISERVER])
-            must_be_ready(context, host)
-        if interrupted:
-            enable_if_ready(context, ())
-    _restart_member(context, host, restarts, healthy)
-    restarts.restart(restarts.pending)
-    restarts.verify()
+    """Restart the host's services that use previous certificates; etcd and the API server out of service."""
+    services = Restarts(context, host)
+    # A member that is down is only started, which cannot cost the quorum.
+    stops_member = ETCD in services.pending and not services.is_down(ETCD)
+    restart = HostRestart(context, host, may_stop.RESTART, stops_member=stops_member, recovers=interrupted)
 
+    def restart_control_plane() -> None:
+        services.restart([ETCD])
+        restart.wait_for_member()
+        services.restart([APISERVER])
 
-def _serving(context: StepContext) -> set[str]:
-    """Return the ready masters, except those that a person or an unfinished run has disabled in a load balancer."""
-    unused = {each.address for backends in read_backends(context).values() for each in backends if not each.up}
-    return _ready(context) - {master.name for master in context.masters if master.address in unused}
+    if ETCD in services.pending or APISERVER in services.pending:
+        restart.run(restart_control_plane)
+    elif interrupted:
+        # The earlier run may have ended right after the restart.
+        restart.verify()
+        restart.put_back()
+    services.restart(services.pending)
+    services.verify()
 
 
 def _ready(context: StepContext) -> set[str]:
     masters = {master.name: master for master in context.masters}
     return {name for name, ready in run_each(masters, lambda n: is_ready(context, masters[n])).items() if ready is True}
-
-
-def _must_spare_member(context: StepContext, host: Host) -> int:
-    """Return the number of healthy voting members; raises GuardError if the restart of one would cost the quorum."""
-    healthy = 0
-
-    def refusal() -> str:
-        nonlocal healthy
-        state = context.etcd.inspect()
-        healthy, voting = len(state.healthy), len(state.voting_members)
-        # With one or two members, no restart keeps the quorum.
-        return "" if healthy == voting or healthy > quorum(voting) else f"{healthy} of {voting} members are healthy"
-
-    if why := converge(context.clock, refusal, timeout=ETCD_SECONDS):
-        raise GuardError(
-            f"{host.name}: a restart of etcd could cost the quorum: {why}; waited {limit_text(ETCD_SECONDS)}",
-            hint="repair the other members first: scaler status",
-        )
-    return healthy
-
-
-def _restart_member(context: StepContext, host: Host, restarts: Restarts, healthy: int) -> None:
-    """Restart etcd if that is pending, and wait until as many members are ``healthy`` as before."""
-    if ETCD not in restarts.pending:
-        return
-    restarts.restart([ETCD])
-
-    def missing() -> str:
-        state = context.etcd.inspect()
-        return "" if len(state.healthy) >= healthy else "; ".join(state.why.values()) or "a member does not answer"
-
-    if why := converge(context.clock, missing, timeout=ETCD_SECONDS):
-        raise StepError(f"{host.name}: etcd is not healthy {limit_text(ETCD_SECONDS)} after its restart: {why}")
 
 
 class RecoverControlPlane(FixedDescription, NoUndo):

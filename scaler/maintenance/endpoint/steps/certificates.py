@@ -13,9 +13,9 @@ from scaler.maintenance.endpoint.facts import TextEdit
 from scaler.maintenance.endpoint.steps import edits
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
 from scaler.pki import bundles, names
+from scaler.plan import may_stop
 from scaler.steps.base import FixedDescription
-from scaler.steps.control_plane.api_servers import must_be_ready
-from scaler.steps.load_balancers.backends import enable_if_ready, out_of_service
+from scaler.steps.control_plane.restart import HostRestart
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -93,15 +93,16 @@ def _load(context: StepContext, host: Host) -> None:
         entries = (each.entry for each in files.read(context, host).certificates)
         return any(each.source == "served" and APISERVER in each.stale for each in entries)
 
+    interrupted = any(fact.get("host") == host.name for fact in context.earlier_facts)
+    restart = HostRestart(context, host, may_stop.RESTART, recovers=interrupted)
     if wait_while(context.clock, is_stale, timeout=RELOAD_SECONDS, every=1.0):
         context.note({"intent": "restart", "host": host.name})
-        away = edits.change_in(context.plan).away
-        with out_of_service(context, host, [master for master in context.masters if master.name in away]):
-            restart_service(context, host, APISERVER, files.read(context, host).services[APISERVER])
-            must_be_ready(context, host)
-    elif any(fact.get("host") == host.name for fact in context.earlier_facts):
-        # An earlier run may have left the master disabled.
-        enable_if_ready(context, ())
+        service = files.read(context, host).services[APISERVER]
+        restart.run(lambda: restart_service(context, host, APISERVER, service))
+    elif interrupted:
+        # The earlier run may have ended right after the restart.
+        restart.verify()
+        restart.put_back()
 
 
 ADD_NAME = AddName()

@@ -6,85 +6,66 @@ has anything to undo here.
 
 from __future__ import annotations
 
-from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.errors import GuardError, ScalerError, StepError
+from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import catch_error
-from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.upgrade.facts import etcd_cluster_version
 from scaler.maintenance.upgrade.steps import components
 from scaler.model.upgrade import API_SERVER, CONTROLLERS, MEMBER
 from scaler.model.versions import Parts, minor
-from scaler.steps.base import FixedDescription, NoUndo, without
-from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
+from scaler.plan import may_stop
+from scaler.steps.base import FixedDescription, NoUndo
+from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
 from scaler.steps.control_plane.validate_apiserver import must_read_and_write
-from scaler.steps.etcd.health import TIMEOUT_SECONDS, client_url, converge, peer_url, refuse_removal
-from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
-from scaler.steps.load_balancers.backends import enable_if_ready, must_answer, out_of_service
-from scaler.steps.units import log_excerpt
+from scaler.steps.etcd.health import client_url
+from scaler.steps.load_balancers.backends import must_answer
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
-MEMBER_SECONDS = 120.0
 _RESTORES = "After a failure, restore the previous files."
 
 
-def why_member_needed(context: StepContext, host: Host | None = None) -> str:
-    """Return what is wrong with etcd, apart from the member on ``host``; empty if nothing is."""
-    state = context.etcd.inspect()
-    own = state.at(peer_url(host)) if host else None
-    if down := [m.called for m in state.voting_members if m != own and m.id not in state.healthy]:
-        return f"etcd is unhealthy on {', '.join(down)}"
-    # Without this member, a cluster of one or two has no quorum, and no leader to agree on.
-    refusal = refuse_removal(state, context.own_members, ()) if own is None or own.id in state.healthy else None
+def why_needed(context: StepContext, host: Host, *, stops_member: bool) -> str:
+    """Return why the upgrade of the control plane cannot begin with ``host``; empty if it can."""
+    refusal = None if stops_member else may_stop.refuse_stop(context.etcd.inspect(), None, may_stop.UPGRADE)
+    refusal = refusal or HostRestart(context, host, may_stop.UPGRADE, stops_member=stops_member).refusal()
     return refusal.text if refusal else ""
 
 
-def why_master_needed(context: StepContext, host: Host) -> str:
-    """Return which other API servers are not ready; empty if all are."""
-    reasons = {each.name: why_not_ready(context, each) for each in without(context.masters, {host.name})}
-    return "; ".join(f"the API server of {name} is not ready: {why}" for name, why in reasons.items() if why)
+def why_member_needed(context: StepContext, host: Host | None) -> str:
+    """Return why the member cannot stop."""
+    return why_needed(context, host, stops_member=True) if host else ""
 
 
-def _must_be_spared(context: StepContext, why_needed: Callable[[], str]) -> None:
-    if why := converge(context.clock, why_needed, timeout=TIMEOUT_SECONDS, every=1.0):
-        raise GuardError(
-            f"it cannot restart now: {why}; waited {limit_text(TIMEOUT_SECONDS)}",
-            hint="repair that first; see scaler status",
-        )
+why_master_needed = partial(why_needed, stops_member=False)
 
 
-@contextmanager
-def _out_of_service(context: StepContext, host: Host) -> Iterator[None]:
-    """Disable a master in the load balancers during the block; an earlier run may have left it disabled in some."""
-    if not context.is_master(host):
-        yield
-        return
-    _must_be_spared(context, partial(why_master_needed, context, host))
-    enable_if_ready(context, ())
-    with out_of_service(context, host):
-        yield
-    enable_if_ready(context, ())
-    must_answer(context)
+def _member_restart(context: StepContext, host: Host) -> HostRestart:
+    return HostRestart(context, host, may_stop.UPGRADE, stops_member=True, moves_leader=True, recovers=True)
+
+
+class _ApiServerUpgrade(HostRestart):
+    """A restart after which the API server must also read and write."""
+
+    def verify(self) -> None:
+        """Wait until the API server is ready, and test it."""
+        super().verify()
+        # The only master is the backend that answers.
+        must_answer(self.context)
+        must_read_and_write(self.context, self.host)
 
 
 def _install_and_restart(context: StepContext, host: Host, among: Collection[str]) -> None:
     if failures := components.install(context, [host], among):
         raise StepError(failures[host.name])
     components.restart(context, host, among, new=True)
-
-
-def _upgrade(context: StepContext, host: Host, among: Collection[str], verify: Callable[[], None]) -> Failures:
-    """Install, restart and ``verify`` the components; return the failure if their previous files work again."""
-    cause = catch_error(lambda: _install_and_restart(context, host, among)) or catch_error(verify)
-    return _roll_back(context, host, among, verify, cause) if cause else {}
 
 
 def _roll_back(
@@ -108,32 +89,19 @@ class UpgradeMember(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Upgrade the member on the only host."""
         (host,) = hosts
-        _must_be_spared(context, partial(why_member_needed, context, host))
-        state = context.etcd.inspect()
-        if state.leader and state.voting_members[1:]:
-            MOVE_ETCD_LEADER.apply(context, hosts)
-        with _out_of_service(context, host):
-            failures = _start_member(context, host, partial(_install_and_restart, context, host, MEMBER))
+        install = partial(_install_and_restart, context, host, MEMBER)
+        failures = _member_restart(context, host).run(install, partial(_repair_member, context, host))
+        must_answer(context)
         components.forget(context, host, MEMBER)
         return failures
 
 
-def _verify_member(context: StepContext, host: Host) -> None:
-    if why := converge(context.clock, partial(why_member_needed, context), timeout=MEMBER_SECONDS, every=0.5):
-        raise StepError(f"{why} after {limit_text(MEMBER_SECONDS)}{log_excerpt(context, host, 'etcd.service')}")
-    if context.is_master(host):
-        must_be_ready(context, host)
-
-
-def _start_member(context: StepContext, host: Host, start: Callable[[], None]) -> Failures:
-    """Call ``start``, and verify the member; return the failure if it works with its previous files instead.
+def _repair_member(context: StepContext, host: Host, cause: ScalerError) -> Failures:
+    """Make a member work that has failed with ``cause``; return the failure if that took its previous files.
 
     Raises StepError if it does not work. It then has the binary that can read its data.
     """
-    verify = partial(_verify_member, context, host)
-    cause = catch_error(start) or catch_error(verify)
-    if cause is None:
-        return {}
+    verify = _member_restart(context, host).verify
     if _keeps_minor(context):
         return _roll_back(context, host, MEMBER, verify, cause)
 
@@ -153,7 +121,7 @@ def _start_member(context: StepContext, host: Host, start: Callable[[], None]) -
     raise StepError(
         f"{cause.message}\nit keeps its new files: "
         "etcd does not start with an older minor once all members have run the new one",
-        hint=cause.hint or f"see journalctl -u etcd on {host.name}; then run the same command again",
+        hint=f"see journalctl -u etcd on {host.name}; then run the same command again",
     ) from cause
 
 
@@ -196,15 +164,9 @@ class UpgradeApiServer(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Upgrade the API server on the only host."""
         (host,) = hosts
-
-        def verify() -> None:
-            must_be_ready(context, host)
-            # The only master is the backend that answers.
-            must_answer(context)
-            must_read_and_write(context, host)
-
-        with _out_of_service(context, host):
-            failures = _upgrade(context, host, API_SERVER, verify)
+        restart = _ApiServerUpgrade(context, host, may_stop.UPGRADE, recovers=True)
+        install = partial(_install_and_restart, context, host, API_SERVER)
+        failures = restart.run(install, partial(_roll_back, context, host, API_SERVER, restart.verify))
         components.forget(context, host, API_SERVER)
         return failures
 
@@ -226,7 +188,8 @@ class UpgradeControllers(FixedDescription, NoUndo):
             for name in names:
                 must_be_healthy(context, host, f"{name}.service")
 
-        failures = _upgrade(context, host, names, verify)
+        cause = catch_error(lambda: _install_and_restart(context, host, names)) or catch_error(verify)
+        failures = _roll_back(context, host, names, verify, cause) if cause else {}
         components.forget(context, host, names)
         return failures
 
@@ -249,15 +212,14 @@ class RecoverUpgrade(FixedDescription, NoUndo):
         own = components.upgrade_in(context.plan).on(host.name)
         rolled_back: Failures = {}
         if own.among(MEMBER):
-            rolled_back |= _start_member(context, host, partial(components.restart, context, host, MEMBER, new=False))
+            start = partial(components.restart, context, host, MEMBER, new=False)
+            rolled_back |= _member_restart(context, host).finish(start, partial(_repair_member, context, host))
         if own.among(API_SERVER):
+            restart = HostRestart(context, host, may_stop.UPGRADE, recovers=True)
             start = partial(components.restart, context, host, API_SERVER, new=False)
-            verify = partial(must_be_ready, context, host)
-            if cause := catch_error(start) or catch_error(verify):
-                rolled_back |= _roll_back(context, host, API_SERVER, verify, cause)
+            rolled_back |= restart.finish(start, partial(_roll_back, context, host, API_SERVER, restart.verify))
         for reason in rolled_back.values():
             context.warn(reason)
-        enable_if_ready(context, ())
         must_answer(context)
         return {}
 

@@ -7,6 +7,7 @@ import pytest
 from scaler.errors import GuardError
 from scaler.gateways.etcd import EtcdError
 from scaler.model.etcd import Alarm, EtcdState, HashKv, MemberStatus
+from scaler.plan.quorum import MAX_LAG
 from scaler.steps.etcd import health as etcd_health
 from scaler.steps.etcd.health import WAIT_FOR_ETCD as STEP
 from tests.fakes.clock import FakeClock
@@ -154,7 +155,7 @@ def test_a_learner_that_scaler_added_is_accepted(etcd: FakeEtcd) -> None:
     assert len(steady(etcd, ours={9}).learners) == 1
 
 
-@pytest.mark.parametrize("behind", [etcd_health.MAX_LAG + 1, 1_000_000])
+@pytest.mark.parametrize("behind", [MAX_LAG + 1, 1_000_000])
 def test_a_lagging_member_is_refused_with_its_lag(etcd: FakeEtcd, behind: int) -> None:
     etcd.index = 2_000_000
     for member in etcd.all:

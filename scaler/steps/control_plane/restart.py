@@ -1,0 +1,194 @@
+"""The one sequence that restarts a master or an etcd member while the others serve.
+
+1. Guard: the cluster can do without the host.
+2. Take it out of service: move etcd's leader if requested, and disable the master in the load balancers.
+3. Act. Only this part differs between the commands.
+4. Verify: the member has caught up, and the API server is ready.
+5. Put it back: enable the master, and wait until the load balancers use it.
+
+A master that fails in 3 or 4 stays disabled, and so does one whose run is killed. The next run recovers from both.
+"""
+
+from __future__ import annotations
+
+from dataclasses import KW_ONLY, dataclass, field
+from typing import TYPE_CHECKING
+
+from scaler.errors import GuardError, ScalerError, StepError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.parallel import catch_error
+from scaler.gateways.timeouts import limit_text
+from scaler.plan import may_stop
+from scaler.steps.base import without
+from scaler.steps.control_plane.api_servers import READY_SECONDS, must_be_ready, why_not_ready
+from scaler.steps.etcd.health import TIMEOUT_SECONDS, converge, peer_url
+from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
+from scaler.steps.load_balancers import backends
+from scaler.steps.units import log_excerpt
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from scaler.drivers.lb import Balancer
+    from scaler.model.inventory import Host
+    from scaler.steps.base import Failures, StepContext
+
+    # Gets the error of a restart. It returns the host's failure once the host works again, or raises an error.
+    Remedy = Callable[[ScalerError], Failures]
+
+MEMBER_SECONDS = 120.0
+
+
+@dataclass
+class HostRestart:
+    """One restart on a host of the control plane.
+
+    ``run`` is the whole sequence. A reboot spans several steps, which call its parts.
+    """
+
+    context: StepContext
+    host: Host
+    policy: may_stop.StopPolicy
+    _: KW_ONLY
+    stops_member: bool = False
+    moves_leader: bool = False
+    # An earlier step or run may have left masters disabled. Otherwise a person disabled them, and that stays.
+    recovers: bool = False
+    member_seconds: float = MEMBER_SECONDS
+    api_server_seconds: float = READY_SECONDS
+    _disabled_in: list[Balancer] = field(default_factory=list, init=False)
+    _is_leader: bool = field(default=False, init=False)
+
+    @property
+    def is_master(self) -> bool:
+        """Whether the host has an API server that is in service."""
+        return any(master.name == self.host.name for master in self.context.masters)
+
+    def run(self, action: Callable[[], None], remedy: Remedy | None = None) -> Failures:
+        """Take the host out of service, call ``action``, verify the host, and put it back."""
+        self.take_out()
+        return self.finish(action, remedy)
+
+    def refusal(self) -> may_stop.StopRefusal | None:
+        """Return why the cluster cannot do without the host now; None if it can."""
+        if self.stops_member:
+            state = self.context.etcd.inspect()
+            member = state.at(peer_url(self.host))
+            if refusal := may_stop.refuse_stop(state, member, self.policy):
+                return refusal
+            self._is_leader = member == state.leader and len(state.voting_members) > 1
+        if self.is_master and self.policy.needs_all_others:
+            return self._refuse_unready_masters()
+        # Under any policy, the load balancers refuse to disable the last of their masters that is up.
+        return None
+
+    def guard(self) -> None:
+        """Wait a moment until the cluster can do without the host; raises GuardError if it cannot."""
+
+        def read_refusal() -> may_stop.StopRefusal | None:
+            try:
+                return self.refusal()
+            except ScalerError as error:
+                return may_stop.StopRefusal(error.message or error.kind)
+
+        refusal = wait_while(self.context.clock, read_refusal, timeout=TIMEOUT_SECONDS, every=1.0)
+        if refusal:
+            raise GuardError(
+                f"{self.host.name} cannot go out of service now: {refusal.text}; waited {limit_text(TIMEOUT_SECONDS)}",
+                hint=refusal.hint,
+            )
+
+    def take_out(self) -> bool:
+        """Guard, and take the host out of service; return whether it is disabled, which the only backend is not."""
+        self.guard()
+        if self.moves_leader and self._is_leader:
+            MOVE_ETCD_LEADER.apply(self.context, [self.host])
+        if not self.is_master:
+            return False
+
+        self.recover()
+        self._disabled_in = backends.disable(self.context, self.host)
+        if not self._disabled_in:
+            return False
+        try:
+            backends.must_answer(self.context)
+        except ScalerError:
+            backends.enable(self.context, self._disabled_in, self.host)
+            raise
+        return True
+
+    def finish(self, action: Callable[[], None], remedy: Remedy | None = None) -> Failures:
+        """Call ``action`` on the host that is out of service, verify the host, and put it back."""
+        try:
+            failures = self._act(action, remedy)
+        except ScalerError as error:
+            if not self._disabled_in:
+                raise
+            balancers = ", ".join(balancer.name for balancer in self._disabled_in)
+            cause = error.message.removeprefix(f"{self.host.name}: ")
+            raise StepError(
+                f"{self.host.name}: {cause}\n{balancers} send nothing to it until this command is run again",
+                hint=error.hint,
+            ) from error
+        self.put_back()
+        return failures
+
+    def verify(self) -> None:
+        """Wait until the host's member and API server work again; raises StepError if one does not."""
+        self.wait_for_member()
+        if self.is_master:
+            must_be_ready(self.context, self.host, timeout=self.api_server_seconds)
+
+    def wait_for_member(self) -> None:
+        """Wait until the stopped member has caught up, and etcd is as healthy as the policy requires."""
+        if not self.stops_member:
+            return
+        why = converge(self.context.clock, self._why_member_is_not_back, timeout=self.member_seconds, every=0.5)
+        if why:
+            log = log_excerpt(self.context, self.host, "etcd.service")
+            raise StepError(
+                f"{self.host.name}: etcd is not healthy after {limit_text(self.member_seconds)}: {why}{log}",
+                hint=f"see journalctl -u etcd on {self.host.name}",
+            )
+
+    def put_back(self) -> None:
+        """Enable the master, and wait until the load balancers that had disabled it use it."""
+        if self._disabled_in:
+            backends.enable(self.context, self._disabled_in, self.host)
+            backends.must_be_up(self.context, self._disabled_in, self.host)
+        # A master that an earlier run left disabled may have become ready only by this restart.
+        self.recover()
+
+    def recover(self) -> None:
+        """Enable the ready masters that an earlier step or run left disabled."""
+        if self.recovers and self.is_master:
+            backends.enable_if_ready(self.context, self.context.plan.leaving)
+
+    def _act(self, action: Callable[[], None], remedy: Remedy | None) -> Failures:
+        """Call ``action`` and verify the host; an error of either goes to ``remedy``, or is raised without one."""
+        error = catch_error(action) or catch_error(self.verify)
+        if error is None:
+            return {}
+        if remedy is None:
+            raise error
+        return remedy(error)
+
+    def _refuse_unready_masters(self) -> may_stop.StopRefusal | None:
+        """Refuse if the API server of another master is not ready."""
+        reasons = []
+        for master in without(self.context.masters, {self.host.name}):
+            why = why_not_ready(self.context, master)
+            if why:
+                reasons.append(f"the API server of {master.name} is not ready: {why}")
+        return may_stop.StopRefusal("; ".join(reasons)) if reasons else None
+
+    def _why_member_is_not_back(self) -> str:
+        """Return what is wrong with the host's member, or else with etcd as a whole; empty if nothing is."""
+        state = self.context.etcd.inspect()
+        member = state.at(peer_url(self.host))
+        if member is not None:
+            fault = may_stop.why_not_serving(state, member)
+            if fault:
+                return state.why.get(member.id) or fault
+        refusal = may_stop.refuse_stop(state, None, self.policy)
+        return refusal.text if refusal else ""
