@@ -170,7 +170,8 @@ def test_an_upgrade_is_resumed_with_one_master_upgraded_and_one_out_of_service(
     for name, component in older.items():
         cluster.hosts[name].exec(["python3", "-c", RELABEL, component, version, older_patch(version)])
     cluster.scaler("status", "--wait", "1m", "--cluster", NAME)
-    run = kill_at(cluster, later_release, "upgrade", "--to", version, message="m2: restarting kube-apiserver")
+    moment = f"m2: restarting kube-apiserver with {version}"
+    run = kill_at(cluster, later_release, "upgrade", "--to", version, message=moment)
     assert disabled_backends(cluster) == ["m2"]
 
     assert {"m2", "n1"} <= set(resume(cluster, run)["upgraded"])

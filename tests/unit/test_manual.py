@@ -25,6 +25,8 @@ def test_the_changelog_begins_with_this_version() -> None:
 
 def test_each_link_of_the_pages_outside_the_manual_has_its_file() -> None:
     """Sphinx checks those of the manual."""
-    links = [link for page in ROOT.glob("*.md") for link in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text("utf-8"))]
-    assert links
-    assert [link for link in links if not (ROOT / link).exists()] == []
+    pages = [*ROOT.glob("*.md"), *ROOT.glob("contributing/*.md")]
+    link = re.compile(r"\]\(([^)#:]+)[)#]")
+    targets = [page.parent / path for page in pages for path in link.findall(page.read_text("utf-8"))]
+    assert targets
+    assert [target for target in targets if not target.exists()] == []
