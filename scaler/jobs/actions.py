@@ -46,8 +46,18 @@ class BaseAction(WrittenValue):
 
     @property
     def makes_run(self) -> bool:
-        """Whether its command needs confirmation, and can be resumed or rolled back."""
+        """Whether its command needs confirmation, and can be resumed."""
         return self.changes
+
+    @property
+    def allows_rollback(self) -> bool:
+        """Whether its job may ask for a rollback after a failure."""
+        return self.makes_run
+
+    @property
+    def needs_ca_keys(self) -> bool:
+        """Whether it runs only on the machine that has the keys of the CAs, and so has no CronJob."""
+        return False
 
 
 class _DrainingAction(BaseAction):
@@ -230,6 +240,11 @@ class Defrag(BaseAction):
         """Whether its command needs confirmation: it does, although it changes no node."""
         return True
 
+    @property
+    def allows_rollback(self) -> bool:
+        """Whether its job may ask for a rollback: a defragmentation cannot be undone."""
+        return False
+
 
 class Certs(BaseAction):
     """Fail if a certificate expires within ``warn_days``; before that, ``renew`` those within ``renew_days``."""
@@ -242,6 +257,11 @@ class Certs(BaseAction):
 
     @property
     def makes_run(self) -> bool:
+        """Whether it renews."""
+        return self.renew
+
+    @property
+    def needs_ca_keys(self) -> bool:
         """Whether it renews."""
         return self.renew
 

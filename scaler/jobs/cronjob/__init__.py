@@ -15,7 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.jobs import schedule
-from scaler.jobs.actions import Certs, Reboot
+from scaler.jobs.actions import Reboot
 from scaler.jobs.cronjob import files, pod, rbac
 from scaler.jobs.targets import Mail
 from scaler.model.endpoints import join_host_port
@@ -90,7 +90,11 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
         *(() if options.remote else _account(known, cluster, namespace)),
         _object("v1", "ConfigMap", pod.KUBECONFIG, namespace, data={pod.KUBECONFIG: _kubeconfig(cluster)}),
         _object("v1", "PersistentVolumeClaim", pod.STATE, namespace, spec=claim),
-        *(_cronjob(known, named, settings, namespace, version) for named in known.jobs.named() if not _renews(named)),
+        *(
+            _cronjob(known, named, settings, namespace, version)
+            for named in known.jobs.named()
+            if not _needs_ca_keys(named)
+        ),
     ]
     create = ["kubectl", "--namespace", namespace, "create", "secret", "generic", pod.FILES]
     create += [f"--from-file={key}={path}" for key, path in found.by_key.items()]
@@ -112,8 +116,8 @@ def access(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJob
     return Manifest([*_own_namespace(known, options), *_account(known, cluster, namespace), token])
 
 
-def _renews(named: NamedJob) -> bool:
-    return isinstance(named.job.action, Certs) and named.job.action.renew
+def _needs_ca_keys(named: NamedJob) -> bool:
+    return named.job.action.needs_ca_keys
 
 
 def _label(cluster: str) -> str:
@@ -213,7 +217,7 @@ def _repository_warnings(repository: files.Repository, admin_kubeconfig: Path) -
 def _warnings(known: ClusterJobs, settings: pod.PodSettings, version: str) -> Iterator[str]:
     """Yield what a timer can do, and a CronJob cannot."""
     jobs = known.jobs.named()
-    for named in filter(_renews, jobs):
+    for named in filter(_needs_ca_keys, jobs):
         yield (
             f"job {named.name} has no CronJob, since a renewal needs the keys of the CAs and replaces the admin "
             f"kubeconfig; schedule it on the machine that has them: scaler job run {named.name} --scheduled"

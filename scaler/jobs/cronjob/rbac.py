@@ -9,7 +9,7 @@ from scaler.drivers import cni
 from scaler.gateways.kube import lease, resources
 from scaler.install import node_access
 from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
-from scaler.jobs.actions import Defrag, VerifyNodes
+from scaler.jobs.actions import VerifyNodes
 from scaler.model.inventory import Cluster
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
@@ -64,7 +64,7 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
         yield from _smoke_tests(cluster.settings.verify_pods.namespace or "")
     if isinstance(action, VerifyNodes):
         yield from _full_verification(cluster.settings.verify_pods.namespace or "")
-    if action.changes or isinstance(action, Defrag):
+    if action.makes_run and not action.needs_ca_keys:
         yield from _run()
     if not action.changes:
         return

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from scaler import errors
@@ -22,6 +23,7 @@ from scaler.jobs import due
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
 from scaler.jobs.history import CommandRecord, JobRecord
+from scaler.jobs.running.journals import JournalCache
 from scaler.model.durations import as_text
 from scaler.plan.standby import FAILED_JOINS
 
@@ -86,9 +88,13 @@ class JobRun:
     inherited_hosts: set[str] = field(default_factory=set)
     has_acted: bool = False
 
+    @cached_property
+    def _journal_cache(self) -> JournalCache:
+        return JournalCache(self.cluster)
+
     def journals(self) -> history.History:
-        """Read the runs of the cluster."""
-        return history.History(history.runs(self.cluster))
+        """Return the present runs of the cluster."""
+        return self._journal_cache.read()
 
     def must_not_be_superseded(self) -> None:
         """Raise NotNowError if a job with another size for the same pool has become due after this one."""

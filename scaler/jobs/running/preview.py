@@ -93,7 +93,7 @@ def _unfinished_runs(known: ClusterJobs, named: NamedJob, planned: Mapping[str, 
     if not named.job.guards.no_unfinished:
         return
     control_plane = known.inventory.control_plane if isinstance(known.inventory, Cluster) else ()
-    blockers = unfinished.blockers(known.cluster, named.name, control_plane)
+    blockers = unfinished.blockers(journals, named.name, control_plane)
     others = [blocker for blocker in blockers if blocker.run.name not in replaced]
     hosts = {*guards.planned_hosts(planned), *getattr(named.job.action, "hosts", ())}
     plan, cluster = planned["plan"] if hosts else {}, shlex.quote(str(known.directory))

@@ -8,14 +8,14 @@ from __future__ import annotations
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
-from scaler.engine import history
 from scaler.errors import BusyError, GuardError, ScalerError
 from scaler.jobs.actions import Scale
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
+    from scaler.engine.history import History, Run
     from scaler.jobs.actions import Action
     from scaler.jobs.history import JobRecord
 
@@ -23,8 +23,12 @@ if TYPE_CHECKING:
 class RelativeSize:
     """The relative size of the job's run ``record``, which continues ``previous`` runs that were killed or stopped."""
 
-    def __init__(self, action: Scale, record: JobRecord, previous: Sequence[JobRecord]) -> None:
-        self._action, self._cluster, self._job = action, record.cluster, record.job
+    def __init__(
+        self, action: Scale, record: JobRecord, previous: Sequence[JobRecord], read_journals: Callable[[], History]
+    ) -> None:
+        self._action = action
+        self._job = record.job
+        self._read_journals = read_journals
         unsuccessful = takewhile(lambda each: each.result != "done" and each.action == record.action, previous[::-1])
         since = min((each.began for each in unsuccessful if each.result in {"interrupted", "aborted"}), default=None)
         runs = self._own_runs()
@@ -68,10 +72,14 @@ class RelativeSize:
         """Return the action with another relative size."""
         return self._action.model_copy(update={"to" if self._action.pool else "workers": f"{change:+}"})
 
-    def _own_runs(self) -> list[history.Run]:
-        return [run for run in history.runs(self._cluster) if run.job == self._job]
+    def _own_runs(self) -> list[Run]:
+        return [run for run in self._read_journals().runs.values() if run.job == self._job]
 
 
-def size_of(action: Action, record: JobRecord, previous: Sequence[JobRecord]) -> RelativeSize | None:
+def size_of(
+    action: Action, record: JobRecord, previous: Sequence[JobRecord], read_journals: Callable[[], History]
+) -> RelativeSize | None:
     """Return the relative size of ``action``; None if it has none, and so can be repeated as it is."""
-    return RelativeSize(action, record, previous) if isinstance(action, Scale) and action.change else None
+    if isinstance(action, Scale) and action.change:
+        return RelativeSize(action, record, previous, read_journals)
+    return None

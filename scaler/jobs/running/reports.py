@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways.timeouts import scaled
 from scaler.jobs import history as job_history
@@ -21,7 +20,7 @@ def keep(run: JobRun) -> None:
         return
     record = run.record
     # From the journals: a command that was stopped or killed does not name its run.
-    for each in history.runs(run.cluster):
+    for each in run.journals().runs.values():
         if each.job != record.job or each.is_copy or not each.began or each.began < record.began:
             continue
         path = job_history.directory(run.cluster, record.job) / f"{record.id}.{each.name}.html"

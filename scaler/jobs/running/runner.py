@@ -82,7 +82,7 @@ def work(run: JobRun, previous: Sequence[JobRecord], journals_error: ScalerError
         try:
             _must_be_due(run, previous)
             _check_guards(run)
-            run.relative_size = relative.size_of(run.named.job.action, run.record, previous)
+            run.relative_size = relative.size_of(run.named.job.action, run.record, previous, run.journals)
             if run.relative_size:
                 run.relative_size.must_be_idle(journals_error)
             _run_with_retries(run)
@@ -137,8 +137,10 @@ def _replaced_runs(run: JobRun) -> list[history.Run]:
 
 
 def _blockers(run: JobRun) -> list[unfinished.Blocker]:
+    if not run.named.job.guards.no_unfinished:
+        return []
     control_plane = run.inventory.control_plane if run.inventory else ()
-    return unfinished.blockers(run.cluster, run.named.name, control_plane) if run.named.job.guards.no_unfinished else []
+    return unfinished.blockers(run.journals(), run.named.name, control_plane)
 
 
 def _hosts_to_renew(run: JobRun) -> list[str]:

@@ -28,9 +28,9 @@ class Blocker(NamedTuple):
     undoable: bool
 
 
-def blockers(cluster: str, job: str, control_plane: Collection[str]) -> list[Blocker]:
+def blockers(known: history.History, job: str, control_plane: Collection[str]) -> list[Blocker]:
     """Return what each unfinished run blocks that ``job`` did not start; one that blocks nothing is left out."""
-    known, found = history.History(history.runs(cluster)), []
+    found = []
     for run in (each for each in known.unfinished() if each.job != job):
         own, plan = known.busy_hosts(run), run.plan
         blocked = own | _pools(plan.to_json() if plan else {})

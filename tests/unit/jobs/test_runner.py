@@ -6,9 +6,11 @@ import signal
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
+from unittest import mock
 
 import pytest
 
+from scaler.engine import history as run_history
 from scaler.engine import journal, lock
 from scaler.errors import BusyError, UnreachableError
 from scaler.gateways.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
@@ -214,7 +216,7 @@ def test_refuses_if_alerts_cannot_be_read(bench: Bench, argv: list[str]) -> None
 
 
 @pytest.mark.parametrize("owner", ["", "morning"])
-def test_an_unfinished_run_of_another_job_refuses(bench: Bench, owner: str) -> None:
+def test_refuses_to_start_while_another_job_is_unfinished(bench: Bench, owner: str) -> None:
     unfinished("20260301-010000-aaaa", job=owner)()
     bench.scaler.answers["scale --plan"] = [planned("n1")]
     record = bench.run()
@@ -505,3 +507,11 @@ def test_counts_the_nodes_of_a_partial_resize_of_a_pool(bench: Bench) -> None:
     ]
     record = bench.run(action=action, on_failure={"retry": 1, "after": "10s"})
     assert (record.added, record.removed, record.totals.changes) == (("ip-1", "ip-2", "ip-3"), ("ip-0",), 4)
+
+
+@pytest.mark.parametrize("workers", [2, "+2"])
+def test_reads_unchanged_journals_once(bench: Bench, workers: int | str) -> None:
+    bench.scaler.answers["scale"] = [success()]
+    with mock.patch.object(run_history, "runs", wraps=run_history.runs) as read_runs:
+        record = bench.run(action={"do": "scale", "workers": workers})
+    assert (record.result, read_runs.call_count) == ("done", 1)
