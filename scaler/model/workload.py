@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import AliasPath, Field
 
@@ -17,7 +17,7 @@ from scaler.model.state import ApiObject, Condition, Meta
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.model.pods import Pod
+    from scaler.model.pods import Pod, PodTerm
     from scaler.model.state import Node
 
 
@@ -202,6 +202,14 @@ class Attachment(ApiObject):
     spec: AttachmentSpec = AttachmentSpec()
 
 
+class AntiAffinity(NamedTuple):
+    """A required anti-affinity ``term`` of pods in ``namespace``, and the ``nodes`` that run such a pod."""
+
+    term: PodTerm
+    namespace: str
+    nodes: set[str]
+
+
 # What a kubelet reports unless it is configured otherwise.
 _DEFAULTS = {"pods": "110"}
 
@@ -233,6 +241,18 @@ class Workload:
         return {volume.claim: volume for volume in self.volumes if volume.claim and volume.spec.nodes}
 
     @cached_property
+    def anti_affinities(self) -> list[AntiAffinity]:
+        """The distinct anti-affinity terms of the pods that keep their place."""
+        distinct: dict[tuple[str, str], AntiAffinity] = {}
+        for node_name, pods in self.pods.items():
+            for pod in filter(_keeps_place, pods):
+                namespace = pod.metadata.namespace
+                for term in pod.spec.affinity.apart:
+                    rule = distinct.setdefault((namespace, repr(term)), AntiAffinity(term, namespace, set()))
+                    rule.nodes.add(node_name)
+        return list(distinct.values())
+
+    @cached_property
     def _free(self) -> dict[str, Room]:
         return {}
 
@@ -241,7 +261,12 @@ class Workload:
         if node.name not in self._free:
             room = Room(Resources.from_quantities(_DEFAULTS | node.status.allocatable))
             for pod in self.pods[node.name]:
-                if not (pod.finished or pod.placeholder or pod.metadata.deleted):
+                if _keeps_place(pod):
                     room.add(pod.requests, -1)
             self._free[node.name] = room
         return self._free[node.name]
+
+
+def _keeps_place(pod: Pod) -> bool:
+    """Return whether ``pod`` is in the way of a new pod, which may preempt placeholders."""
+    return not (pod.finished or pod.placeholder or pod.metadata.deleted)

@@ -36,7 +36,9 @@ def place_pods(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node])
     for pod in pods:
         spec, volumes = pod.spec, [workload.by_claim.get(claim) for claim in pod.claims]
         rules = (spec.node_selector, spec.affinity, spec.tolerations, [each and each.spec.nodes for each in volumes])
-        alike.setdefault(repr((pod.metadata.namespace, scheduling.requests(workload, pod), rules)), []).append(pod)
+        repelled_by = [(other.namespace, other.term) for other in scheduling.anti_affinities_against(workload, pod)]
+        constraints = (pod.metadata.namespace, scheduling.requests(workload, pod), rules, repelled_by)
+        alike.setdefault(repr(constraints), []).append(pod)
     groups = []
     for same in alike.values():
         rule, requests = scheduling.PodRules(workload, same[0], staying), scheduling.requests(workload, same[0])

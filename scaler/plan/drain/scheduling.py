@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from scaler.model.pods import Pod, PodTerm, Toleration
     from scaler.model.state import Node
-    from scaler.model.workload import Workload
+    from scaler.model.workload import AntiAffinity, Workload
 
 _CORDONED = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 
@@ -32,6 +32,12 @@ class PodRules:
             if term.topology in node.metadata.labels
             and any(_repels(term, pod, other) for other in workload.pods[node.name])
         }
+        # The scheduler also follows the anti-affinity of the pods that are there already.
+        for rule in anti_affinities_against(workload, pod):
+            label = rule.term.topology
+            for node in staying:
+                if node.name in rule.nodes and label in node.metadata.labels:
+                    self._forbidden_domains.add((label, node.metadata.labels[label]))
 
     def rejection(self, node: Node) -> str:
         """Return why the scheduler does not place the pod on ``node``; empty if it may."""
@@ -52,6 +58,11 @@ class PodRules:
             ),
         )
         return next((reason for applies, reason in reasons if applies), "")
+
+
+def anti_affinities_against(workload: Workload, pod: Pod) -> list[AntiAffinity]:
+    """Return the anti-affinity terms of the workload's pods that select ``pod``."""
+    return [rule for rule in workload.anti_affinities if _selects(rule.term, rule.namespace, pod)]
 
 
 def requests(workload: Workload, pod: Pod) -> Resources:
@@ -113,11 +124,19 @@ def _tolerates(toleration: Toleration, taint: Taint) -> bool:
 
 def _repels(term: PodTerm, pod: Pod, other: Pod) -> bool:
     """Return whether the anti-affinity ``term`` of ``pod`` is known to select ``other``."""
-    if other.finished or other.metadata.deleted or term.selector is None:
+    if other.finished or other.metadata.deleted:
         return False
-    namespace, chosen = other.metadata.namespace, term.namespace_selector
-    if chosen is None:
-        within = namespace in (term.namespaces or (pod.metadata.namespace,))
+    return _selects(term, pod.metadata.namespace, other)
+
+
+def _selects(term: PodTerm, term_namespace: str, pod: Pod) -> bool:
+    """Return whether ``term``, which a pod in ``term_namespace`` has, is known to select ``pod``."""
+    if term.selector is None:
+        return False
+    namespace = pod.metadata.namespace
+    if term.namespace_selector is None:
+        within = namespace in (term.namespaces or (term_namespace,))
     else:
-        within = namespace in term.namespaces or not (chosen.labels or chosen.expressions)
-    return within and term.selector.selects(other.metadata.labels)
+        all_namespaces = not (term.namespace_selector.labels or term.namespace_selector.expressions)
+        within = all_namespaces or namespace in term.namespaces
+    return within and term.selector.selects(pod.metadata.labels)

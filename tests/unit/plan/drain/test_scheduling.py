@@ -110,3 +110,30 @@ def test_the_last_worker_may_leave_but_not_the_last_uncordoned_one() -> None:
     assert refused(predict(master, node("n3", unschedulable=True), pod("web-1"))) == [
         ("room", "a/web-1 (n2: taint gpu; n3: cordoned)")
     ]
+
+
+def test_the_anti_affinity_of_a_staying_pod_repels_only_the_pods_that_it_selects() -> None:
+    database = pod("db-1", "ReplicaSet/db", on="n2", affinity=APART)
+    result = predict(database, pod("api-1", "ReplicaSet/api"), pod("web-1"))
+    assert refused(result) == [("room", "a/web-1 (n2: ruled out by pod anti-affinity)")]
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"priority": -10},
+        {"phase": "Succeeded"},
+        {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}},
+        {"metadata": {"namespace": "b"}},
+    ],
+)
+def test_placeholders_ended_pods_and_pods_of_other_namespaces_repel_no_pod(spec: dict[str, Any]) -> None:
+    assert predict(pod("db-1", "ReplicaSet/db", on="n2", affinity=APART, **spec), pod("web-1")).fits
+
+
+@pytest.mark.parametrize(("zone", "fits"), [("a", False), ("b", True)])
+def test_a_staying_pod_repels_pods_from_its_whole_zone(zone: str, *, fits: bool) -> None:
+    term = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "web"}}}
+    database = pod("db-1", "ReplicaSet/db", on="n2", affinity={"podAntiAffinity": {REQUIRED: [term]}})
+    nodes = [node("n2", labels={"zone": "a"}), node("n3", labels={"zone": zone})]
+    assert predict(*nodes, database, pod("web-1")).fits is fits
