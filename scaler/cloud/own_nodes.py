@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import nodes_of
+from scaler.cloud.machines import Machines, nodes_of
 from scaler.errors import GuardError
 from scaler.gateways import pins
 
@@ -17,11 +17,18 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 
-def must_have_own_nodes(session: CloudSession, instances: Sequence[Instance], nodes: Sequence[Node]) -> None:
-    """Raise GuardError if one of a pool's ``instances`` runs, and none of ``nodes`` is on a machine of any pool."""
+def must_have_own_nodes(
+    session: CloudSession, instances: Sequence[Instance], nodes: Sequence[Node], machines: Machines | None = None
+) -> None:
+    """Raise GuardError if one of a pool's ``instances`` runs, and none of ``nodes`` is on a machine of any pool.
+
+    A caller that has read all pools passes their ``machines``.
+    """
     if all(each.state != "running" for each in instances) or nodes_of(instances, nodes):
         return
-    if any(nodes_of(session.cloud.instances(pool), nodes) for pool in session.cloud.pools()):
+    if machines is None:
+        machines = Machines(session.cloud, session.cloud.pools(), nodes)
+    if any(nodes_of(machines.in_pool(pool), nodes) for pool in machines.pools.values()):
         return
     path = session.cluster.settings.admin_kubeconfig
     where = f"context {pin.identity.context} of {path}" if (pin := pins.find(path)) and pin.identity else path

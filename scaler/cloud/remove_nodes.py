@@ -66,7 +66,7 @@ def prepare(
     if known is None:
         for pool in {machine.pool for machine in found.values()}:
             recipes.must_be_idle(machines.pools[pool])
-            must_have_own_nodes(session, machines.in_pool(machines.pools[pool]), state.nodes)
+            must_have_own_nodes(session, machines.in_pool(machines.pools[pool]), state.nodes, machines)
     plan = _plan(session, found, machines, state, None, options)
     unknown = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
     return plan.model_copy(update={"present": absent, "warnings": (*unknown, *plan.warnings)})

@@ -10,7 +10,6 @@ from ipaddress import IPv4Interface
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.errors import LabError
 from scaler.lab import cgroups, network
 from scaler.lab.base import HOST_SETTINGS, PRODUCT_UUID
 from scaler.lab.disk import REAL
@@ -112,7 +111,7 @@ class NspawnHost(LabMachine):
         """
         leader = self.leader
         if leader is None:
-            raise LabError(f"{self.name} is switched off", hint="switch it on first")
+            raise self._switched_off_error()
         enter = ["nsenter", f"--target={leader}", "--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd"]
         inside = ["env", "-i", f"PATH={_PATH}", "HOME=/root", "LANG=C.UTF-8", *argv]
         return do([*enter, "--", *inside], stdin=stdin, timeout=timeout, check=check)

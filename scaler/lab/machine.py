@@ -83,6 +83,9 @@ class LabMachine(ABC):
         """Return whether any process of the host is running."""
         return bool(cgroups.members(self._cgroup))
 
+    def _switched_off_error(self) -> LabError:
+        return LabError(f"{self.name} is switched off", hint=f"scaler lab do on {self.name} --name {self.lab.name}")
+
     @property
     def ssh_command(self) -> list[str]:
         """Return the command that logs in to the host as root."""

@@ -22,6 +22,8 @@ class Result(Value):
     outcome: Outcome
     reason: str = ""
     seconds: float = 0.0
+    # The check failed because the API server did not answer, which says nothing about the node.
+    lost_api: bool = Field(default=False, exclude=True)
 
 
 class NodeResult(Value):
@@ -37,6 +39,15 @@ class NodeResult(Value):
     def failed(self) -> tuple[Result, ...]:
         """The checks that failed."""
         return tuple(each for each in self.checks if each.outcome == "failed")
+
+    @property
+    def not_run(self) -> tuple[Result, ...]:
+        """The checks that apply to the node, but could not run."""
+        return tuple(check for check in self.checks if check.outcome == "not run")
+
+    def find(self, name: str, outcome: Outcome) -> Result | None:
+        """Return the result of the check called ``name``, if it has ``outcome``."""
+        return next((check for check in self.checks if check.check == name and check.outcome == outcome), None)
 
     def with_checks(self, newer: Iterable[Result]) -> NodeResult:
         """Return a copy in which the ``newer`` results replace those of the same checks."""

@@ -42,4 +42,4 @@ def add_to_plan(cluster: Cluster, state: ClusterState | None, plan: Plan) -> Pla
 
 
 def _arch(cluster: Cluster, host: Host) -> str:
-    return host.arch or cluster.settings.kubernetes_arch
+    return cluster.settings.for_host(host).kubernetes_arch

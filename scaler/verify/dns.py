@@ -136,7 +136,8 @@ def _not_ready_state(kube: Kube, cache: JsonObject, node: str) -> DnsCache:
     name, namespace = cache["metadata"]["name"], cache["metadata"]["namespace"]
     current = (x for x in kube.get(resources.DAEMON_SETS, namespace=namespace) if x["metadata"]["name"] == name)
     status = next(current, cache).get("status", {})
-    why = daemonset.why_not_ready(kube, daemonset.DaemonSet(name, namespace, "", {}, ready=1), node)
+    pods = _pods(kube, cache, node)
+    why = daemonset.pod_problem(kube, pods[0]) if pods else daemonset.describe_missing_pod(namespace, name)
     see = f"see scaler kubectl -- -n {namespace} describe daemonset {name}"
     if not status.get("numberReady"):
         return DnsCache(f"the DNS cache is Ready on no node: {why}; {see}", excused=True)

@@ -29,6 +29,22 @@ _REACHES_API = ShellCheck(
 )
 
 
+def require_old_peer(result: NodeResult, old_nodes: set[str], why: str) -> NodeResult:
+    """Return ``result``; if none of the ``old_nodes`` was a peer, the checks between nodes count as not run.
+
+    New nodes that reach each other may still be cut off from the cluster. The first nodes of a cluster need no peer.
+    """
+    if not old_nodes or old_nodes.intersection(result.peers):
+        return result
+    unverified = []
+    for check in result.checks:
+        lacked_peer = check.outcome == "not there" and check.reason == checks.NO_OTHER_NODE.reason
+        passed_with_new_node = check.outcome == "passed" and check.check in BETWEEN_NODES
+        if lacked_peer or passed_with_new_node:
+            unverified.append(check.model_copy(update={"outcome": "not run", "reason": why}))
+    return result.with_checks(unverified)
+
+
 def is_in_doubt(result: NodeResult) -> bool:
     """Return whether the node's checks that failed or did not run might pass with another peer."""
     open_checks = {

@@ -6,7 +6,7 @@ from copy import copy
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import ForbiddenError, WebhookError, nodes, resources
+from scaler.gateways.kube import ForbiddenError, SilentServerError, WebhookError, nodes, resources
 from scaler.gateways.parallel import Threads, run_each
 from scaler.gateways.timeouts import factor, limit_text, scaled
 from scaler.model.verification import NodeResult, Result
@@ -17,6 +17,7 @@ from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, Peer, She
 from scaler.verify.context import NamespaceSnapshot, NodeTestContext
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION, RefusedError
+from scaler.verify.network_faults import require_old_peer
 from scaler.verify.objects import allow_all_policy, main_service, optional_services, smoke_test_pods, volume_content
 from scaler.verify.parts import PARTS
 
@@ -172,8 +173,9 @@ class Verification:
             result = self._verify_node(
                 name, [addresses[each] for each in partners][: None if self._all_peers else 1], addresses
             )
-            if peers and not partners and not self._quick:
-                result = result.model_copy(update={"checks": tuple(map(_without_peer, result.checks))})
+            if peers and not self._quick:
+                # Outside a join, the verified nodes are old nodes too.
+                result = require_old_peer(result, {*names, *peers, *spare}, NO_PEER)
             report(result)
             return result
 
@@ -407,7 +409,8 @@ class Verification:
                 return _all_not_run(lines, e.message)
             why = f"the checks do not run on {peer}: {e.message}" if peer else e.message
             results = checks.results(lines, "", context.target)
-            return [_with_reason(each, why) if each.outcome == "failed" else each for each in results]
+            failure = {"reason": " ".join(why.split()), "lost_api": isinstance(e, SilentServerError)}
+            return [result.model_copy(update=failure) if result.outcome == "failed" else result for result in results]
 
     def _run_script(self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str) -> list[Result]:
         """Run shell checks in ``pod`` and return their results; raises ScalerError if they cannot run there."""
@@ -452,10 +455,12 @@ def _rotated_without(name: str, names: Sequence[str]) -> list[str]:
 def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
     # Checks run in parallel, so each gets a copy of the context to record its own timeout.
     context, began = copy(context), context.clock.monotonic()
+    lost_api = False
     try:
         result = check.inspect(context)
     except ScalerError as e:
         result = e.message
+        lost_api = isinstance(e, SilentServerError)
     except (LookupError, TypeError, ValueError) as e:
         # For example an evicted pod, or an incomplete response: only this check fails.
         result = f"unexpected response: {type(e).__name__}: {e}"
@@ -466,7 +471,9 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
     reason = " ".join(result.split())
     if reason and context.reached_limit:
         reason += f"; waited {context.reached_limit}"
-    return Result(check=check.name, group=check.group, outcome=outcome, reason=reason, seconds=seconds)
+    return Result(
+        check=check.name, group=check.group, outcome=outcome, reason=reason, seconds=seconds, lost_api=lost_api
+    )
 
 
 def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
@@ -481,16 +488,6 @@ def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> l
 
 def _all_not_run(chosen: Sequence[Check], why: str) -> list[Result]:
     return [Result(check=each.name, group=each.group, outcome="not run", reason=why) for each in chosen]
-
-
-def _without_peer(result: Result) -> Result:
-    """Change a result that lacked a peer to "not run": the cluster has other nodes, but none runs a test pod."""
-    needs_peer = result.outcome == "not there" and result.reason == checks.NO_OTHER_NODE.reason
-    return result.model_copy(update={"outcome": "not run", "reason": NO_PEER}) if needs_peer else result
-
-
-def _with_reason(result: Result, why: str) -> Result:
-    return result.model_copy(update={"reason": " ".join(why.split())})
 
 
 def _worst(by_peer: Sequence[Sequence[Result]]) -> list[Result]:

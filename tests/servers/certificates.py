@@ -6,10 +6,9 @@ import base64
 import itertools
 import json
 import ssl
-import threading
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -21,6 +20,7 @@ from scaler.gateways.kube import Kube, connection
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, SERVER, Pair, new_key, pem
 from tests.fakes.clock import FakeClock
+from tests.servers.loopback import LoopbackServer
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -118,15 +118,15 @@ def _cases(subject: str, quirks: list[Any]) -> dict[str, Case]:
 CASES = {f"{style}, {name}": case for style, how in STYLES.items() for name, case in _cases(*how).items()}
 
 
-class Presenter(ThreadingHTTPServer):
+class Presenter(LoopbackServer):
     """A server that presents the next of ``pairs`` on each connection; ``requests`` has the paths that arrived."""
 
     def __init__(self, directory: Path, *pairs: Pair) -> None:
-        super().__init__((ADDRESS, 0), _Handler)
-        self.directory, self.address, self.connections = directory, f"{ADDRESS}:{self.server_port}", 0
+        super().__init__(_Handler)
+        self.directory = directory
+        self.connections = 0
         self.requests: list[str] = []
         self.present(*pairs)
-        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
 
     def present(self, *pairs: Pair) -> None:
         contexts = [ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for _ in pairs]
@@ -153,10 +153,6 @@ class Presenter(ThreadingHTTPServer):
         self.connections += 1
         with suppress(OSError), next(self.contexts).wrap_socket(request, server_side=True) as connection:
             super().finish_request(connection, client_address)
-
-    def __exit__(self, *_: object) -> None:
-        self.shutdown()
-        self.server_close()
 
 
 class _Handler(BaseHTTPRequestHandler):

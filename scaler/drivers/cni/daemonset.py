@@ -114,37 +114,43 @@ def has_wrong_address(kube: Kube, host: Host, address: str, address_of: Callable
 
 def why_not_ready(kube: Kube, daemonset: DaemonSet, node: str) -> str:
     """Return why no pod of ``daemonset``, or of its twin for another architecture, is Ready on ``node``; else empty."""
+    advice = ""
+    if not daemonset.ready:
+        advice = f"; it is Ready on none of {daemonset.wanted} nodes: repair the cluster's network, not this host"
     for pod in kube.get(resources.PODS, namespace=daemonset.namespace, fields=f"spec.nodeName={node}"):
         owners = _owners(pod)
         drivers = {network_driver(owner, pod.get("spec", {})) for owner in owners} - {""}
         if daemonset.name in owners or daemonset.driver in drivers:
-            return _pod_problem(kube, daemonset, pod)
-    return f"no pod of DaemonSet {daemonset.namespace}/{daemonset.name} runs there"
+            return pod_problem(kube, pod, advice)
+    return describe_missing_pod(daemonset.namespace, daemonset.name)
+
+
+def describe_missing_pod(namespace: str, name: str) -> str:
+    """Return the problem of a node on which the DaemonSet ``name`` has no pod."""
+    return f"no pod of DaemonSet {namespace}/{name} runs there"
 
 
 def agent_problems(kube: Kube, node: str) -> list[str]:
     """Return why pods of DaemonSets in the host's network, as any network's agent is, are not Ready on ``node``."""
-    return [
-        problem
-        for pod in kube.get(resources.PODS, fields=f"spec.nodeName={node}")
-        if pod["spec"].get("hostNetwork")
-        for owner in _owners(pod)
-        if (problem := _pod_problem(kube, DaemonSet(owner, pod["metadata"]["namespace"], "", {}, ready=1), pod))
-    ]
+    pods = kube.get(resources.PODS, fields=f"spec.nodeName={node}")
+    problems = [pod_problem(kube, pod) for pod in pods if pod["spec"].get("hostNetwork") and _owners(pod)]
+    return [problem for problem in problems if problem]
 
 
 def _owners(pod: JsonObject) -> list[str]:
     return [each["name"] for each in pod["metadata"].get("ownerReferences") or () if each["kind"] == "DaemonSet"]
 
 
-def _pod_problem(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
+def pod_problem(kube: Kube, pod: JsonObject, advice: str = "") -> str:
+    """Return why ``pod`` is not Ready, followed by ``advice`` if a container fails; empty if the pod is Ready."""
     if any(c["type"] == "Ready" and c["status"] == "True" for c in pod.get("status", {}).get("conditions") or ()):
         return ""
-    return f"pod {pod['metadata']['name']} is not Ready: {_why_not_ready(kube, daemonset, pod)}"
+    return f"pod {pod['metadata']['name']} is not Ready: {_why_not_ready(kube, pod, advice)}"
 
 
-def _why_not_ready(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
-    """Return why a container does not run, the last line of its log, and whether it is Ready on no node at all."""
+def _why_not_ready(kube: Kube, pod: JsonObject, advice: str) -> str:
+    """Return why a container does not run, with its last log line and ``advice``; else a failed probe or the phase."""
+    namespace = pod["metadata"]["namespace"]
     status = pod.get("status", {})
     for each in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         waiting = each.get("state", {}).get("waiting", {})
@@ -152,14 +158,10 @@ def _why_not_ready(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
         reason = waiting.get("reason") or ended.get("reason") or ""
         if each.get("ready") or not reason or (reason in _STARTING and not ended):
             continue
-        line = _last_log_line(kube, daemonset.namespace, pod["metadata"]["name"], each["name"]) if ended else ""
+        line = _last_log_line(kube, namespace, pod["metadata"]["name"], each["name"]) if ended else ""
         why = ": ".join(filter(None, (f"container {each['name']}", reason, line or waiting.get("message", ""))))
-        none = f"; it is Ready on none of {daemonset.wanted} nodes: repair the cluster's network, not this host"
-        return why if daemonset.ready else why + none
-    return (
-        _last_probe_failure(kube, daemonset.namespace, pod["metadata"]["name"])
-        or f"phase {status.get('phase', 'unknown')}"
-    )
+        return why + advice
+    return _last_probe_failure(kube, namespace, pod["metadata"]["name"]) or f"phase {status.get('phase', 'unknown')}"
 
 
 def _last_probe_failure(kube: Kube, namespace: str, pod: str) -> str:

@@ -59,16 +59,25 @@ class Kube:
         self.connection, self.server, self._clock = connection, server, clock
         self._timeout, self._attempts, self._shares = 20.0, attempts, False
         self._throttled_seconds = _THROTTLED_SECONDS
+        # Whether a cloud provider runs the control plane; the hints of errors depend on that.
+        self.managed = False
         # By the UID of a pod, until when its eviction is throttled.
         self._throttled: dict[str, tuple[float, KubeError]] = {}
         self._discovered: dict[str, JsonObject] = {}
 
     @staticmethod
     def connect(
-        kubeconfig: Path, *, server: str = "", routes: Routes | None = None, proxy_variables: bool = False
+        kubeconfig: Path,
+        *,
+        server: str = "",
+        routes: Routes | None = None,
+        proxy_variables: bool = False,
+        managed: bool = False,
     ) -> Kube:
         """Return a client for the cluster of ``kubeconfig``, which is read at the first request."""
-        return Kube(ApiConnection(kubeconfig, routes, proxy_variables=proxy_variables), SystemClock(), server=server)
+        client = Kube(ApiConnection(kubeconfig, routes, proxy_variables=proxy_variables), SystemClock(), server=server)
+        client.managed = managed
+        return client
 
     def at(self, server: str) -> Self:
         """Return a client for the API server at HOST:PORT, without a load balancer."""
@@ -539,7 +548,9 @@ class Kube:
         with self.connection.open(self.server, request, scaled(self._timeout), reuse=reuse) as response:
             if not (response.status_code == HTTPStatus.SWITCHING_PROTOCOLS if upgrade else response.is_success):
                 text, from_kubelet = response.read().decode(errors="replace"), bool(_FROM_KUBELET.search(path))
-                error = errors.from_response(action, response.status_code, text, from_kubelet=from_kubelet)
+                error = errors.from_response(
+                    action, response.status_code, text, from_kubelet=from_kubelet, managed=self.managed
+                )
                 if (seconds := response.headers.get("Retry-After", "")).isdecimal():
                     error.retry_after = min(float(seconds), _LONGEST_PAUSE_SECONDS)
                     if isinstance(error, errors.TooManyRequestsError):

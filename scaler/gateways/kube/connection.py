@@ -110,7 +110,7 @@ class ApiConnection:
     def __init__(self, path: Path, routes: Routes | None = None, *, proxy_variables: bool = False) -> None:
         self.path, self._routes, self._proxy_variables = path, routes, proxy_variables
         self._pin = pins.find(path) or pins.Pin()
-        self._parsed: tuple[object, Exported] | None = None
+        self._cached: _CachedContext | None = None
 
     def locate(self, server: str) -> tuple[httpx.URL, str]:
         """Return the URL of ``server`` (HOST:PORT, or the kubeconfig's), and the name that its certificate has."""
@@ -186,10 +186,22 @@ class ApiConnection:
         return _Route(url.scheme, url.netloc, request.extensions["sni_hostname"], tls, proxy), credentials
 
     def _context(self) -> Exported:
-        version = (kubeconfig.document(self.path, self._pin), int(time.monotonic() / _REREAD_SECONDS))
-        if self._parsed is None or self._parsed[0] != version:
-            self._parsed = (version, export(self.path, "scaler", self._pin))
-        return self._parsed[1]
+        """Return the context with its files; it is read again each minute, and if the kubeconfig changes."""
+        document = kubeconfig.document(self.path, self._pin)
+        period = int(time.monotonic() / _REREAD_SECONDS)
+        cached = self._cached
+        if cached is None or cached.document != document or cached.period != period:
+            cached = _CachedContext(export(self.path, "scaler", self._pin), document, period)
+            self._cached = cached
+        return cached.context
+
+
+class _CachedContext(NamedTuple):
+    """A context, the kubeconfig that it is from, and the number of the period of ``_REREAD_SECONDS`` at its reading."""
+
+    context: Exported
+    document: object
+    period: int
 
 
 class _Route(NamedTuple):

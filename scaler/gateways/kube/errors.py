@@ -136,10 +136,16 @@ _HINTS: dict[type[KubeError], str] = {
     ServerFaultError: "the API server has an internal error; find the cause: scaler status",
     EtcdFullError: "scaler defrag",
 }
+_MANAGED_HINTS = _HINTS | {EtcdFullError: "ask the cloud provider, which runs etcd, to free space in it"}
 
 
-def from_response(action: str, code: int, body: str, *, from_kubelet: bool = False) -> ScalerError:
-    """Return the error for a response; with ``from_kubelet``, the API server only passes the request on."""
+def from_response(
+    action: str, code: int, body: str, *, from_kubelet: bool = False, managed: bool = False
+) -> ScalerError:
+    """Return the error for a response; with ``from_kubelet``, the API server only passes the request on.
+
+    ``managed`` means that a cloud provider runs the control plane.
+    """
     status: dict[str, Any] = {}
     with suppress(ValueError, TypeError, KeyError):
         status = parsed if (parsed := json.loads(body))["kind"] == "Status" else {}
@@ -167,7 +173,8 @@ def from_response(action: str, code: int, body: str, *, from_kubelet: bool = Fal
         kind = AlreadyExistsError
     elif kind is NotFoundError and not (details.get("name") or from_kubelet):
         kind = UnknownResourceError
-    error = kind(f"{action}: {detail}", hint=_HINTS.get(kind, ""))
+    hints = _MANAGED_HINTS if managed else _HINTS
+    error = kind(f"{action}: {detail}", hint=hints.get(kind, ""))
     error.status, error.reason, error.detail = code, reason, detail
     error.causes = tuple(cause.get("reason", "") for cause in details.get("causes") or ())
     return error

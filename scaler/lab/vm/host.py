@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from scaler.errors import LabError
 from scaler.lab import cgroups, network
 from scaler.lab.machine import LabMachine
 from scaler.lab.tools import do, wait_until
@@ -80,7 +79,7 @@ class VirtualMachine(LabMachine):
     def exec(self, argv: Sequence[str], *, stdin: str = "", timeout: float = 300, check: bool = True) -> Completed:
         """Run a program in the machine as root, over SSH."""
         if not self.running:
-            raise LabError(f"{self.name} is switched off", hint="switch it on first")
+            raise self._switched_off_error()
         return do([*self.ssh_command, shlex.join(argv)], stdin=stdin, timeout=timeout, check=check)
 
     def _write_environment(self, text: str) -> None:

@@ -69,13 +69,13 @@ def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[
         # While these masters still serve: later, a single remaining master could not be disabled for its restart.
         *together(names, *only_if(own_etcd, "etcd_lists_rolled")),
         *together(endpoints, "endpoint_moved"),
-        *together(names, "vip_moved", "balancers_without"),
+        *together(names, *only_if(cluster.settings.vip, "vip_moved"), "balancers_without"),
         *together(nodes, "nodes_cordoned", "nodes_drained"),
         *together(names, "kubelet_stopped", "control_plane_stopped"),
         # Nothing is rolled back on a host after its member is removed.
         *leave_etcd(names if own_etcd else (), removal),
         *together(names, "nodes_deleted", *reset_steps(removal.entries, network=removal.network)),
-        *together(names, "vip_let_go", "sets_equal", "inventory_pruned"),
+        *together(names, *only_if(cluster.settings.vip, "vip_let_go"), "sets_equal", "inventory_pruned"),
     )
 
 

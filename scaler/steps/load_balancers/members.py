@@ -22,12 +22,35 @@ if TYPE_CHECKING:
 
 def _served_masters(context: StepContext) -> list[Host]:
     """Return the masters that are backends now: another master may lack the endpoint's name in its certificate."""
-    driver, lb_clients = driver_of(context), clients(context)
-    serving = other_balancers(context, *(host.name for host in context.plan.hosts))
-    results = on_each(serving, lambda host: driver.serving(lb_clients, Balancer(host.name, host))).values()
-    served = {each.address for found in results if not isinstance(found, ScalerError) for each in found}
-    masters = lb_clients.cluster.masters
-    return [master for master in masters if master.address in served] or list(masters)
+    driver = driver_of(context)
+    lb_clients = clients(context)
+    changing_names = [host.name for host in context.plan.hosts]
+    balancers = other_balancers(context, *changing_names)
+    backends_by_balancer = on_each(balancers, lambda host: driver.serving(lb_clients, Balancer(host.name, host)))
+
+    served_addresses: set[str] = set()
+    for backends in backends_by_balancer.values():
+        if not isinstance(backends, ScalerError):
+            served_addresses.update(backend.address for backend in backends)
+
+    all_masters = list(lb_clients.cluster.masters)
+    served_masters = [master for master in all_masters if master.address in served_addresses]
+    # If no other load balancer reports a master, all masters are used.
+    return served_masters or all_masters
+
+
+def _restore_peers_after_last_reset(context: StepContext, reset_host: Host) -> None:
+    """Remove the run's new load balancers from Keepalived's peers, if ``reset_host`` was the last one to be reset."""
+    cluster = context.cluster
+    old_names = {balancer.name for balancer in cluster.loadbalancers}
+    new_hosts = without(context.plan.hosts, old_names)
+    if not cluster.settings.vip or reset_host not in new_hosts:
+        return
+    if any(is_installed(context, host) for host in new_hosts):
+        return
+    # This finds the load balancers that are down, which the installation then leaves out.
+    read_backends(context)
+    install_balancers(context, cluster, _served_masters(context))
 
 
 class AddBalancers(FixedDescription):
@@ -47,13 +70,9 @@ class AddBalancers(FixedDescription):
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Reset a new host; after the last new host, restore the peers of the other load balancers."""
-        cluster = context.cluster
-        undo_install(context, cluster, host)
-        new = without(context.plan.hosts, {each.name for each in cluster.loadbalancers})
+        undo_install(context, context.cluster, host)
         try:
-            if cluster.settings.vip and host in new and not any(is_installed(context, each) for each in new):
-                read_backends(context)
-                install_balancers(context, cluster, _served_masters(context))
+            _restore_peers_after_last_reset(context, host)
         except ScalerError as e:
             context.postpone(host.name, f"it may stay a peer of Keepalived, which does no harm: {e.message}")
 
@@ -78,11 +97,13 @@ class RemovePeers(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Configure the remaining load balancers."""
-        staying = tuple(without(context.cluster.loadbalancers, {host.name for host in hosts}))
-        install_balancers(
-            context, context.cluster.model_copy(update={"loadbalancers": staying}), _served_masters(context)
-        )
+        leaving_names = {host.name for host in hosts}
+        staying = tuple(without(context.cluster.loadbalancers, leaving_names))
+        target = context.cluster.model_copy(update={"loadbalancers": staying})
+        install_balancers(context, target, _served_masters(context))
         return {}
 
 
-ADD_BALANCERS, RESET_BALANCERS, REMOVE_PEERS = AddBalancers(), ResetBalancers(), RemovePeers()
+ADD_BALANCERS = AddBalancers()
+RESET_BALANCERS = ResetBalancers()
+REMOVE_PEERS = RemovePeers()

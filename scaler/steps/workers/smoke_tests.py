@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import SilentServerError, nodes
+from scaler.gateways.kube import nodes
 from scaler.model.summaries import host_list, shown
 from scaler.model.verification import Result
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -22,7 +22,7 @@ from scaler.verify.peers import PEERS, candidates, choose_peers
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.model.clouds import ManagedCluster
     from scaler.model.inventory import Host, Settings
@@ -42,8 +42,9 @@ def describe_namespace(site: VerifyPods) -> str:
 
 def describe_smoke_tests(settings: Settings | ManagedCluster, *, joins: bool = True) -> list[str]:
     """Describe what the smoke tests will do on each node."""
-    lines = (check for check in checks.checks() if isinstance(check, checks.ShellCheck))
-    names = ", ".join(check.name for check in lines if check not in {*dual_stack.CHECKS, REACHES_ADDRESSES})
+    conditional_checks = {*dual_stack.CHECKS, REACHES_ADDRESSES}
+    shell_checks = [check for check in checks.checks() if isinstance(check, checks.ShellCheck)]
+    names = ", ".join(check.name for check in shell_checks if check not in conditional_checks)
     where = describe_namespace(settings.verify_pods)
     text = [f"Start a pod of {settings.verify_image} on the node {where}. Check in each IP family: logs, {names}."]
     if settings.verify_addresses:
@@ -54,157 +55,278 @@ def describe_smoke_tests(settings: Settings | ManagedCluster, *, joins: bool = T
 
 
 def run_smoke_tests(
-    context: RunContext, names: Sequence[str], existing: Sequence[Node], last: Iterable[str], hosts: Mapping[str, Host]
+    context: RunContext,
+    names: Sequence[str],
+    existing: Sequence[Node],
+    least_preferred: Iterable[str],
+    hosts: Mapping[str, Host],
 ) -> Failures:
-    """Test ``names`` with some of the ``existing`` nodes; return only faults of ``names``, and note what did not run.
+    """Test the nodes ``names``, with some ``existing`` nodes as peers; return the faults of the tested nodes.
 
-    Raises UntestedError if the cluster lets no test run, unless the plan allows that.
+    Checks that did not run are recorded in the context. Raises UntestedError if the cluster lets no test run, unless
+    the plan allows that.
     """
-    peers = choose_peers(context.kube, names, existing, last, hosts)
+    peers = choose_peers(context.kube, names, existing, least_preferred, hosts)
     for fault in peers.faulty.values():
         context.warn(fault)
     try:
-        caches = dns.wait_for_caches(context.kube, context.clock, names)
-        results = _verify(context, names, peers, existing, caches)
+        dns_caches = dns.wait_for_caches(context.kube, context.clock, names)
+        run_checks = partial(_run_checks, context, names, peers, existing, dns_caches)
+        results = run_checks()
     except ScalerError as e:
-        if blocks_joins(e) or not context.plan.allow_untested:
-            resume = f"scaler runs resume {context.run}"
-            untested = "" if blocks_joins(e) else f"or continue without the tests: {resume} --allow-untested"
-            hint = "; ".join(filter(None, [e.hint, f"repeat the tests: {resume}", untested]))
-            raise UntestedError(e.message, hint=hint) from e
-        for name in names:
-            _leave_for_verify(context, name, "the smoke tests", e.message)
+        _leave_untested_or_raise(context, names, e)
         return {}
-    # A VIP that moves, or an API server that restarts, ends the connections of the checks.
-    if lost := {each.node for each in results if _only_lost_the_api(each)}:
-        context.say("the API server did not answer: repeating the smoke tests")
-        with suppress(ScalerError):
-            again = {each.node: each for each in _verify(context, names, peers, existing, caches) if each.node in lost}
-            results = [again.get(each.node, each) for each in results]
-    results = [_excuse_master(context, each) for each in results]
-    old = {node.name for node in existing} - set(names)
-    results = [_with_cache(_without_consequences(each), caches.get(each.node)) for each in results]
-    _warn_of_cluster_faults(context, [each for each in results if not each.failed])
-    for result in (each for each in results if not each.failed):
-        if skipped := [x for x in result.checks if x.outcome == "not run" and x.check not in cluster_faults.CHECKS]:
-            _leave_for_verify(context, result.node, ", ".join(each.check for each in skipped), skipped[0].reason)
-        elif old and old.isdisjoint(result.peers):
-            _leave_for_verify(
-                context, result.node, ", ".join(network_faults.BETWEEN_NODES), "no old node runs a test pod"
-            )
+
+    results = _repeat_if_api_was_lost(context, results, run_checks)
+    results = [_excuse_master(context, result) for result in results]
+    results = [_without_consequences(result) for result in results]
+    results = [_with_dns_cache(result, dns_caches.get(result.node)) for result in results]
+
+    passed = [result for result in results if not result.failed]
+    _warn_of_cluster_faults(context, passed)
+    old_nodes = {node.name for node in existing} - set(names)
+    for result in passed:
+        _record_skipped_checks(context, result, old_nodes)
     return {result.node: reasons(result) for result in results if result.failed}
+
+
+def _leave_untested_or_raise(context: RunContext, names: Sequence[str], error: ScalerError) -> None:
+    """Record that ``error`` prevented all tests of the nodes; raises UntestedError if the run may not continue."""
+    could_continue = not blocks_joins(error)
+    if could_continue and context.plan.allow_untested:
+        for name in names:
+            _leave_for_verify(context, name, "the smoke tests", error.message)
+        return
+    resume = f"scaler runs resume {context.run}"
+    hints = [error.hint] if error.hint else []
+    hints.append(f"repeat the tests: {resume}")
+    if could_continue:
+        hints.append(f"or continue without the tests: {resume} --allow-untested")
+    raise UntestedError(error.message, hint="; ".join(hints)) from error
+
+
+def _repeat_if_api_was_lost(
+    context: RunContext, results: list[NodeResult], run_checks: Callable[[], list[NodeResult]]
+) -> list[NodeResult]:
+    """Give a second try to the nodes that failed only because the API server did not answer.
+
+    A VIP that moves, or an API server that restarts, ends the connections of the checks.
+    """
+    interrupted_nodes = {result.node for result in results if _only_lost_the_api(result)}
+    if not interrupted_nodes:
+        return results
+    context.say("the API server did not answer: repeating the smoke tests")
+    try:
+        second_results = run_checks()
+    except ScalerError:
+        return results
+    replacements = {result.node: result for result in second_results if result.node in interrupted_nodes}
+    return [replacements.get(result.node, result) for result in results]
+
+
+def _only_lost_the_api(result: NodeResult) -> bool:
+    """Return whether checks have failed, and all of them because the API server did not answer."""
+    return bool(result.failed) and all(check.lost_api for check in result.failed)
 
 
 def _excuse_master(context: RunContext, result: NodeResult) -> NodeResult:
     """Turn a master's failure to reach verify_addresses into a warning: allow-lists often have only workers."""
-    failed = [each for each in result.failed if each.check == REACHES_ADDRESSES.name]
-    if failed and any(node.is_master for node in nodes(context.kube, [result.node])):
-        return result.with_checks([failed[0].model_copy(update={"outcome": "not run"})])
-    return result
+    failure = result.find(REACHES_ADDRESSES.name, "failed")
+    if failure is None:
+        return result
+    is_master = any(node.is_master for node in nodes(context.kube, [result.node]))
+    if not is_master:
+        return result
+    return result.with_checks([failure.model_copy(update={"outcome": "not run"})])
+
+
+def _basic_checks(results: Iterable[Result]) -> tuple[Result, ...]:
+    """Return ``results`` without the checks of DNS, of the second IP family and of verify_addresses."""
+    return tuple(result for result in results if result.check not in cluster_faults.CHECKS)
 
 
 def _without_consequences(result: NodeResult) -> NodeResult:
-    """Leave out ``cluster_faults.CHECKS`` if a more basic check has failed, or did not run for the same reason."""
-    basic = result.model_copy(
-        update={"checks": tuple(x for x in result.checks if x.check not in cluster_faults.CHECKS)}
-    )
-    known = {each.reason for each in basic.checks if each.outcome == "not run"}
-    return basic if basic.failed else basic.with_checks(each for each in result.checks if each.reason not in known)
+    """Leave out the checks that only repeat the problem of a basic check, so that each cause is reported once."""
+    basic_result = result.model_copy(update={"checks": _basic_checks(result.checks)})
+    if basic_result.failed:
+        return basic_result
+    reported_reasons = {check.reason for check in basic_result.not_run}
+    independent_checks = [check for check in result.checks if check.reason not in reported_reasons]
+    return basic_result.with_checks(independent_checks)
 
 
-def _with_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
-    """Return ``result`` with the state of the node's DNS cache in the check of DNS."""
+def _with_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
+    """Return ``result`` with the state of the node's DNS cache, if the check of DNS failed or the cache is faulty."""
     if cache is None:
         return result
-    failed = [each.reason for each in result.failed if each.check == DNS_ANSWERS.name]
-    if not (cache.faulty or failed):
+    dns_failure = result.find(DNS_ANSWERS.name, "failed")
+    if dns_failure:
+        reason = f"{dns_failure.reason}; {cache.message}"
+    elif cache.faulty:
+        reason = cache.message
+    else:
         return result
-    reason = "; ".join([*failed, cache.message])
+    # An excused cache is not the node's fault: for example, it is Ready on no node at all.
     outcome = "not run" if cache.excused else "failed"
     return result.with_checks([Result(check=DNS_ANSWERS.name, group="dns", outcome=outcome, reason=reason)])
 
 
+def _excuse_missing_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
+    """Count a failed check of DNS as not run if the node lacks its DNS cache through no fault of its own."""
+    if cache and cache.excused:
+        return _with_dns_cache(result, cache)
+    return result
+
+
+def _record_skipped_checks(context: RunContext, result: NodeResult, old_nodes: set[str]) -> None:
+    """Leave the node's basic checks that did not run for a later ``scaler verify``."""
+    skipped = _basic_checks(result.not_run)
+    if not skipped:
+        # The network is still untested if the node had no old node as its peer.
+        result = network_faults.require_old_peer(result, old_nodes, "no old node runs a test pod")
+        skipped = _basic_checks(result.not_run)
+    if skipped:
+        check_names = ", ".join(check.check for check in skipped)
+        _leave_for_verify(context, result.node, check_names, skipped[0].reason)
+
+
 def _warn_of_cluster_faults(context: RunContext, results: Sequence[NodeResult]) -> None:
-    for group, what in (("dns", "DNS"), ("dual-stack", "the second IP family")):
-        why = {r.node: x.reason for r in results for x in r.checks if (x.group, x.outcome) == (group, "not run")}
-        if why:
-            _warn_unverified(context, what, list(why), next(iter(why.values())))
+    """Warn if DNS, the second IP family or the access to verify_addresses could not be verified on a node."""
+    _warn_of_skipped_group(context, results, group="dns", feature="DNS")
+    _warn_of_skipped_group(context, results, group="dual-stack", feature="the second IP family")
     for result in results:
-        for each in result.checks:
-            if (each.check, each.outcome) == (REACHES_ADDRESSES.name, "not run"):
-                _warn_unverified(context, "access to verify_addresses", [result.node], each.reason)
+        skipped = result.find(REACHES_ADDRESSES.name, "not run")
+        if skipped:
+            _warn_unverified(context, "access to verify_addresses", [result.node], skipped.reason)
 
 
-def _warn_unverified(context: RunContext, what: str, names: Sequence[str], why: str) -> None:
-    context.warn(f"{what} is not verified on {shown(host_list(names))}: {why}; test it later: scaler verify {names[0]}")
+def _warn_of_skipped_group(context: RunContext, results: Sequence[NodeResult], *, group: str, feature: str) -> None:
+    """Warn once about all nodes on which a check of ``group`` did not run, with the first node's reason."""
+    reason_by_node = {}
+    for result in results:
+        for check in result.not_run:
+            if check.group == group:
+                reason_by_node[result.node] = check.reason
+    if reason_by_node:
+        names = list(reason_by_node)
+        _warn_unverified(context, feature, names, reason_by_node[names[0]])
 
 
-def _only_lost_the_api(result: NodeResult) -> bool:
-    return bool(result.failed) and all(SilentServerError.summary in each.reason for each in result.failed)
+def _warn_unverified(context: RunContext, feature: str, names: Sequence[str], why: str) -> None:
+    """Warn that ``feature`` is not verified on the nodes ``names``."""
+    node_list = shown(host_list(names))
+    context.warn(f"{feature} is not verified on {node_list}: {why}; test it later: scaler verify {names[0]}")
 
 
-def _verify(
+def _run_checks(
     context: RunContext,
     names: Sequence[str],
     peers: Peers,
     existing: Sequence[Node],
-    caches: Mapping[str, dns.DnsCache],
+    dns_caches: Mapping[str, dns.DnsCache],
 ) -> list[NodeResult]:
     """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up."""
-    where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
-    no_dns = dns.why_unavailable(context.kube)
-    # In a new cluster, the DNS pods wait for the first node.
-    if no_dns and names and not context.plan.creates_cluster:
-        _warn_unverified(context, "DNS", names, no_dns)
-    features = ClusterFeatures(dns="" if no_dns else "kube-dns", addresses=context.verify_addresses)
-    verification = Verification(where, features, checks.checks(), image=context.verify_image, quick=True)
+    scratch = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
+    features = _read_features(context, names)
+    verification = Verification(scratch, features, checks.checks(), image=context.verify_image, quick=True)
     results: list[NodeResult] = []
     try:
-        # The tests of the hosts before these had the same namespace.
-        where.wait_until_deleted()
+        # Earlier hosts of this run were tested in a namespace of the same name.
+        scratch.wait_until_deleted()
         verification.begin()
-        results = verification.verify(names, peers.names, lambda _: None, peers.spare)
-        results = [
-            _with_cache(x, caches[x.node]) if x.node in caches and caches[x.node].excused else x for x in results
-        ]
-        if any(map(network_faults.is_in_doubt, results)):
-            usable = [name for name in (*peers.names, *peers.spare) if name not in verification.unusable]
-            results = network_faults.recheck(verification, results, usable)
-        by_name = {node.name: node for node in existing if node.name not in {*names, *verification.unusable}}
-        ordered = dict.fromkeys([*(name for each in results for name in each.peers), *peers.names, *peers.spare])
-        old = [by_name[name] for name in ordered if name in by_name]
-        results = cluster_faults.recheck(verification, results, old, context.verify_addresses)
-        single = [
-            r.node for r in results for x in r.checks if (x.check, x.outcome) == (dual_stack.ADDRESS.name, "not there")
-        ]
-        if single and verification.second_service_ip:
-            _warn_unverified(context, "the second IP family", single, "Services have two families, but no test pod has")
+        results = verification.verify(names, peers.names, report=lambda _: None, spare=peers.spare)
+        results = [_excuse_missing_dns_cache(result, dns_caches.get(result.node)) for result in results]
+
+        # A failure may be the fault of a peer or of the cluster, so failed checks are repeated with other nodes.
+        results = _recheck_network(verification, results, peers)
+        old_nodes = _usable_old_nodes(verification, results, peers, existing)
+        results = cluster_faults.recheck(verification, results, old_nodes, context.verify_addresses)
+        _warn_of_single_stack_pods(context, verification, results)
     except ScalerError as e:
-        # Failed checks stay failed if they cannot be repeated.
         if not results:
             raise
+        # Failed checks stay failed if they cannot be repeated.
         context.warn(f"the network checks were not repeated with other nodes: {e.message}")
     finally:
-        try:
-            clean_up(context)
-        except ScalerError as e:
-            context.warn(f"the test objects in namespace {where.namespace} were not deleted: {e.message}")
-    unusable = list(verification.unusable)
-    for name in unusable[:PEERS]:
-        context.warn(f"node {name} cannot take part in the smoke tests: {verification.unusable[name]}")
-    if unusable[PEERS:]:
-        context.warn(f"more nodes cannot take part in the smoke tests: {shown(host_list(unusable[PEERS:]))}")
+        _clean_up_or_warn(context, scratch.namespace)
+    _warn_of_unusable_peers(context, verification.unusable)
     return results
 
 
-def _leave_for_verify(context: RunContext, name: str, what: str, why: str) -> None:
-    context.untested[name] = f"{what} did not run: {why}; once that is fixed: scaler verify {name}"
+def _read_features(context: RunContext, names: Sequence[str]) -> ClusterFeatures:
+    """Return the features of the cluster to test on the nodes ``names``; warn if DNS cannot be tested."""
+    dns_problem = dns.why_unavailable(context.kube)
+    # In a new cluster, the DNS pods wait for the first node.
+    if dns_problem and names and not context.plan.creates_cluster:
+        _warn_unverified(context, "DNS", names, dns_problem)
+    dns_service = "" if dns_problem else "kube-dns"
+    return ClusterFeatures(dns=dns_service, addresses=context.verify_addresses)
+
+
+def _recheck_network(verification: Verification, results: list[NodeResult], peers: Peers) -> list[NodeResult]:
+    """Return ``results`` after repeating the network checks that might pass with another peer."""
+    if not any(network_faults.is_in_doubt(result) for result in results):
+        return results
+    usable_peers = [name for name in (*peers.names, *peers.spare) if name not in verification.unusable]
+    return network_faults.recheck(verification, results, usable_peers)
+
+
+def _usable_old_nodes(
+    verification: Verification, results: Sequence[NodeResult], peers: Peers, existing: Sequence[Node]
+) -> list[Node]:
+    """Return the old nodes on which a check can be repeated; the peers that were used already come first."""
+    tested_nodes = {result.node for result in results}
+    excluded = tested_nodes.union(verification.unusable)
+    usable_by_name = {node.name: node for node in existing if node.name not in excluded}
+    used_peers: list[str] = []
+    for result in results:
+        used_peers.extend(result.peers)
+    distinct_peers = dict.fromkeys([*used_peers, *peers.names, *peers.spare])
+    return [usable_by_name[name] for name in distinct_peers if name in usable_by_name]
+
+
+def _warn_of_single_stack_pods(context: RunContext, verification: Verification, results: Sequence[NodeResult]) -> None:
+    """Warn about nodes whose test pod has one IP family, although Services have two."""
+    names = [result.node for result in results if result.find(dual_stack.ADDRESS.name, "not there")]
+    if names and verification.second_service_ip:
+        _warn_unverified(context, "the second IP family", names, "Services have two families, but no test pod has")
+
+
+def _warn_of_unusable_peers(context: RunContext, reason_by_node: Mapping[str, str]) -> None:
+    """Warn about the first few unusable peers with their reasons, and list the others in one more warning."""
+    names = list(reason_by_node)
+    for name in names[:PEERS]:
+        context.warn(f"node {name} cannot take part in the smoke tests: {reason_by_node[name]}")
+    further_names = names[PEERS:]
+    if further_names:
+        context.warn(f"more nodes cannot take part in the smoke tests: {shown(host_list(further_names))}")
+
+
+def _leave_for_verify(context: RunContext, name: str, skipped_checks: str, why: str) -> None:
+    """Record that the node ``name`` is untested, with the command that tests it later."""
+    context.untested[name] = f"{skipped_checks} did not run: {why}; once that is fixed: scaler verify {name}"
+
+
+def _clean_up_or_warn(context: RunContext, namespace: str) -> None:
+    """Delete the test objects; if that fails, only warn, so that the results of the tests still count."""
+    try:
+        clean_up(context)
+    except ScalerError as e:
+        context.warn(f"the test objects in namespace {namespace} were not deleted: {e.message}")
 
 
 def clean_up(context: RunContext) -> None:
     """Delete the test objects of this run and of the runs that it resumes, if they exist."""
     for run in context.runs:
-        context.warn(ScratchNamespace(context.kube, context.clock, run, context.verify_pods).clean_up())
+        scratch = ScratchNamespace(context.kube, context.clock, run, context.verify_pods)
+        why_still_terminating = scratch.clean_up()
+        if why_still_terminating:
+            context.warn(why_still_terminating)
+
+
+def _joining_nodes(context: StepContext, names: Sequence[str]) -> list[str]:
+    """Return the ``names`` of the nodes that are joining; a node that was rebooted or upgraded is not new."""
+    return [node.name for node in nodes(context.kube, names) if RUN_ANNOTATION in node.metadata.annotations]
 
 
 class RunSmokeTests:
@@ -221,16 +343,19 @@ class RunSmokeTests:
         """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""
         names = [host.name for host in hosts]
         masters = [master.name for master in context.cluster.masters]
-        existing = candidates(context.kube, names, masters)
-        failures = run_smoke_tests(context, names, existing, masters, context.cluster.hosts())
-        failures |= readiness.wait_until_stable(context, [name for name in names if name not in failures])
+        existing = candidates(context.kube, names, least_preferred=masters)
+        failures = run_smoke_tests(context, names, existing, least_preferred=masters, hosts=context.cluster.hosts())
+
+        passed = [name for name in names if name not in failures]
+        failures |= readiness.wait_until_stable(context, passed)
+
         if context.cluster.settings.verify_daemonsets == "require":
-            # A node that was rebooted or upgraded is not new.
-            joining = [node.name for node in nodes(context.kube, names) if RUN_ANNOTATION in node.metadata.annotations]
-            failures |= daemon_pods.hold_failing(context, [name for name in joining if name not in failures])
-        return {
-            host.name: failures[host.name] + failing_units(context, host) for host in hosts if host.name in failures
-        }
+            stable_new_nodes = [name for name in _joining_nodes(context, names) if name not in failures]
+            failures |= daemon_pods.hold_failing(context, stable_new_nodes)
+
+        # A unit that fails on the host may explain the failure.
+        failed_hosts = [host for host in hosts if host.name in failures]
+        return {host.name: failures[host.name] + failing_units(context, host) for host in failed_hosts}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the run's namespace, if a killed run left it."""

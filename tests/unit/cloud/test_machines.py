@@ -94,7 +94,7 @@ def test_the_machine_of_a_node_is_removed_by_the_name_of_the_node(session: FakeS
         session.removal("i-2")
 
 
-def test_a_resumed_run_knows_its_machines(session: FakeSession) -> None:
+def test_a_resumed_removal_terminates_only_the_recorded_machines_that_still_exist(session: FakeSession) -> None:
     known = {f"web-{at}": NodeMachine(pool=WEB.id, instance=f"i-{at}") for at in (1, 2)}
     # One has gone with its Node, and another one has come in its place.
     session.cloud.machines[0] = "web-4"

@@ -8,8 +8,7 @@ import os
 import shlex
 import ssl
 import subprocess
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import TYPE_CHECKING, Any
 
 import httpx2 as httpx
@@ -27,6 +26,7 @@ from scaler.gateways.kube import endpoint, kubeconfig, lease, manifests, nodes, 
 from scaler.gateways.local.scaler_process import ScalerProcess
 from tests.fakes.kube import FakeKube, Request, Status
 from tests.messages import naming
+from tests.servers.loopback import LoopbackServer
 from tests.unit import examples
 from tests.unit.app.workers.hooks import cluster_with, hook, removal
 from tests.unit.engine.faults import KilledError
@@ -42,18 +42,14 @@ if TYPE_CHECKING:
 REMOVE = ("remove-node", "web-1", "--yes")
 
 
-class Server(ThreadingHTTPServer):
+class Server(LoopbackServer):
     def __init__(self, api: FakeKube, ca: trustme.CA) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.api, self.ca, self.address, self.token = api, ca, f"127.0.0.1:{self.server_port}", ""
+        self.api = api
+        self.ca = ca
+        self.token = ""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         ca.issue_cert("127.0.0.1").configure_cert(context)
-        self.socket = context.wrap_socket(self.socket, server_side=True)
-        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
-
-    def __exit__(self, *_: object) -> None:
-        self.shutdown()
-        self.server_close()
+        super().__init__(Handler, context)
 
 
 class Handler(BaseHTTPRequestHandler):

@@ -7,7 +7,7 @@ import pytest
 from scaler import steps
 from scaler.errors import InputError, PreflightError
 from scaler.plan.plan import Plan
-from scaler.plan.recipes import add_etcd, add_master, add_node, init
+from scaler.plan.recipes import add_etcd, add_master, add_node, init, remove_master
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, NodeState
 from tests.declared_plans import ADD_NODE_STEPS
 from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE
@@ -175,3 +175,10 @@ def test_init_of_an_etcd_on_a_host_of_its_own_begins_with_that_member() -> None:
 def test_init_refuses_anything_else(masters: tuple[object, ...], etcd: tuple[object, ...]) -> None:
     with pytest.raises(InputError, match="init makes one master and one member of etcd"):
         init.plan(cluster(masters=masters, etcd=etcd))
+
+
+@pytest.mark.parametrize(("vip", "expected"), [(None, []), ("192.0.2.10", ["vip_moved", "vip_let_go"])])
+def test_the_removal_of_a_master_has_steps_for_the_vip_only_with_a_vip(vip: str | None, expected: list[str]) -> None:
+    inventory = cluster().model_copy(update={"settings": settings().model_copy(update={"vip": vip})})
+    planned = remove_master.steps(inventory, remove_master.Removal((M1,), frozenset({"m1"}), 3))
+    assert [spec.step for spec in planned if spec.step.startswith("vip_")] == expected

@@ -62,7 +62,7 @@ def test_certificates_are_found_where_components_name_them_and_no_key_leaves_the
 @pytest.mark.parametrize(
     "word", [["--etcd-servers=https://a:2379,https://b:2379"], ["--etcd-servers", "https://a:2379,https://b:2379"]]
 )
-def test_the_etcd_list_is_that_of_the_process(word: list[str]) -> None:
+def test_reads_etcd_servers_from_the_running_process(word: list[str]) -> None:
     seen = running.Running(components={"kube-apiserver": ("kube-apiserver", *word)}, certificates={})
     assert seen.etcd_servers == ("https://a:2379", "https://b:2379")
 

@@ -7,16 +7,17 @@ import socket
 import ssl
 import threading
 from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
+from tests.servers.loopback import LoopbackServer
 from tests.servers.tls import authority
 
 NAME = "api.example.test"
 HANG = -1
 
 
-class Server(ThreadingHTTPServer):
+class Server(LoopbackServer):
     """An API server for NAME, or without ``tls`` a proxy to one.
 
     ``statuses`` are its next answers: 0 closes the connection, and after HANG it is silent. ``handshakes`` are the same
@@ -25,20 +26,18 @@ class Server(ThreadingHTTPServer):
     """
 
     def __init__(self, *, tls: bool = True) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.address = f"127.0.0.1:{self.server_port}"
         self.statuses: list[int] = []
         self.handshakes: list[int] = []
         self.requests: list[tuple[str, str | None, bool]] = []
         self.ports: list[int] = []
         self.closed = threading.Semaphore(0)
+        context = None
         if tls:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.verify_mode = ssl.CERT_OPTIONAL
             authority().issue_cert(NAME).configure_cert(context)
             authority().configure_trust(context)
-            self.socket = context.wrap_socket(self.socket, server_side=True)
-        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+        super().__init__(Handler, context)
 
     def get_request(self) -> Any:
         if not self.handshakes:
@@ -48,10 +47,6 @@ class Server(ThreadingHTTPServer):
             while fault == HANG and plain.recv(65536):
                 pass
         raise ConnectionAbortedError
-
-    def __exit__(self, *_: object) -> None:
-        self.shutdown()
-        self.server_close()
 
 
 class Handler(BaseHTTPRequestHandler):

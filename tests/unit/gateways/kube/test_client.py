@@ -129,3 +129,12 @@ def test_a_list_with_a_limit_reads_only_the_pages_that_it_needs(kube: FakeKube, 
         kube.add_node(f"w{number}")
     assert len(kube.get(resources.NODES, limit=limit)) == min(limit, 600)
     assert len(kube.requests) == pages
+
+
+@pytest.mark.parametrize("managed", [False, True])
+def test_suggests_defrag_only_for_a_self_managed_cluster(kube: FakeKube, *, managed: bool) -> None:
+    kube.managed = managed
+    kube.refuse = lambda _: Status(500, "InternalError", "etcdserver: mvcc: database space exceeded")
+    with pytest.raises(EtcdFullError) as failed:
+        kube.within(5).get(resources.NODES)
+    assert ("scaler defrag" in failed.value.hint) is not managed

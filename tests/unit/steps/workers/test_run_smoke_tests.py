@@ -263,3 +263,15 @@ def test_a_failed_check_names_the_unit_that_keeps_exiting_and_its_last_error(fak
         "kube-proxy.service fails on n2",
         f"journalctl -u kube-proxy.service on n2: {error}",
     ]
+
+
+def test_a_checks_own_output_does_not_count_as_a_lost_connection_to_the_api(fakes: Fakes) -> None:
+    calls = []
+
+    def answer(node: str, script: str) -> str:
+        calls.append(node)
+        return all_well(node, script).replace("exec-answers\t0\t", f"exec-answers\t1\t{SilentServerError.summary}")
+
+    fakes.kube.pod_answers = answer
+    assert list(STEP.apply(fakes.context, fakes.hosts)) == ["n1", "n2"]
+    assert calls.count("n2") == 1
