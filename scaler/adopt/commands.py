@@ -47,6 +47,11 @@ class Command(Value):
         """The obstacles as text, or else the note."""
         return "; ".join(map(str, self.obstacles)) or self.note
 
+    @property
+    def is_stored(self) -> bool:
+        """Whether a refusal belongs in ``refused_commands``; restore and defrag do not read that variable."""
+        return self.name not in {"restore", "defrag"}
+
     def with_obstacle(self, obstacle: CommandObstacle, *, refuses: bool) -> Command:
         """Return the command with one more obstacle."""
         return self.model_copy(
@@ -76,6 +81,8 @@ def judge(
         Command(name="verify"),
         Command(name="kubectl"),
         _command("snapshot", no_tls),
+        _command("restore", no_tls or _restore_obstacles(snapshot)),
+        _command("defrag", no_tls),
         Command(name="remove-node"),
         _command("add-node", join, f"new nodes {like}"),
         *(_command(name, masters) for name in CONTROL_PLANE),
@@ -84,6 +91,17 @@ def judge(
 
 def _command(name: str, obstacles: list[CommandObstacle], note: str = "") -> Command:
     return Command(name=name, supported=not obstacles, note=note, obstacles=tuple(obstacles))
+
+
+def _restore_obstacles(snapshot: ClusterReading) -> list[CommandObstacle]:
+    """Return an obstacle for the first etcd member or API server that lacks its usual unit."""
+    for component, hosts in (("etcd", snapshot.etcd), ("kube-apiserver", snapshot.masters)):
+        for host in hosts:
+            unit = host.unit(component)
+            if not (unit and unit.files and unit.files[0].path.endswith(f"/{component}.service")):
+                message = f"{host.name} has no {component}.service"
+                return [CommandObstacle(message=message, next="restore etcd with the cluster's own installer")]
+    return []
 
 
 def _control_plane_obstacles(snapshot: ClusterReading, others: Iterable[CommandObstacle]) -> Iterator[CommandObstacle]:

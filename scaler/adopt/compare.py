@@ -57,7 +57,7 @@ def differences(
                 )
     for command in commands:
         refused = cluster.settings.refused_commands.get(command.name)
-        if bool(refused) is command.supported:
+        if command.is_stored and bool(refused) is command.supported:
             now = None if command.supported else command.why
             yield InventoryDifference(
                 what=f"{command.name} in refused_commands", inventory=refused, cluster=now, source="scaler adopt"
@@ -77,5 +77,5 @@ def of_workers(cluster: Cluster, workers: Sequence[RunningWorker]) -> Iterator[I
     if cluster.settings.worker_model:
         model = stored.read(cluster.settings.worker_model)
         for worker in [each for each in workers if each.node.name in model.verified] or workers:
-            for line in build.differences(model, worker):
+            for line in (*build.differences(model, worker), *build.moved_names(model, worker)):
                 yield InventoryDifference(what="worker model", inventory=None, cluster=line, source=worker.node.name)

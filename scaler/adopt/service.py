@@ -482,7 +482,7 @@ def _write_inventory(
     known = {name: values.get(f"{name}_version", "") for name in ("kubernetes", "etcd", "containerd")}
     own = _own_architecture(snapshot.masters[0])
     digest = sha256(kubectl) if kubectl else ""
-    refused = {each.name: each.why for each in judged if not each.supported}
+    refused = {each.name: each.why for each in judged if each.is_stored and not each.supported}
     write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, refused, login).encode())
     write_atomically(directory / "binaries.sha256", files.manifest(snapshot, known, own, digest).encode())
     write_atomically(directory / "hosts.yml", files.hosts_file(groups, snapshot, login).encode())

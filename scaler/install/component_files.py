@@ -46,10 +46,5 @@ def text_files(component: str) -> dict[str, str]:
 
 def render(component: str, settings: Settings, variables: Mapping[str, Any]) -> dict[str, str]:
     """Return the text files of ``component`` as its role writes them with the host's ``variables``, by path."""
-    given, files = settings.model_dump(mode="json", exclude_none=True) | dict(variables), {}
-    for path, name in text_files(component).items():
-        defaults = templates.role_defaults("cluster") | templates.role_defaults(component)
-        values = {key: defaults[key] for key in templates.variables_of(name) & (defaults.keys() - given.keys())}
-        values |= {k: templates.environment().from_string(v).render(given) for k, v in values.items() if "{{" in str(v)}
-        files[path] = templates.render(name, **values, **given)
-    return files
+    given = settings.model_dump(mode="json", exclude_none=True) | dict(variables)
+    return {path: templates.render_as_role(component, name, given) for path, name in text_files(component).items()}

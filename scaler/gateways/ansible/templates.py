@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from functools import cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import jinja2
 from jinja2 import meta
@@ -13,6 +13,9 @@ from scaler import assets
 from scaler.gateways.ansible import etcd_settings, extra_settings
 from scaler.gateways.local import safe_yaml
 from scaler.model import reservations, runtime, versions
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 _NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
 
@@ -65,3 +68,16 @@ def _as_name(name: object) -> str:
 def render(template: str, **values: Any) -> str:  # noqa: ANN401 - a template takes any value
     """Render ``templates/<template>``."""
     return environment().get_template(template).render(**values)
+
+
+def render_as_role(component: str, template: str, variables: Mapping[str, Any]) -> str:
+    """Render a template as the role of ``component`` does: the roles' defaults complete ``variables``."""
+    defaults = role_defaults("cluster") | role_defaults(component)
+    values = dict(variables)
+    # Only the defaults that the template uses: others need filters and variables that only Ansible has.
+    for name in variables_of(template) & (defaults.keys() - variables.keys()):
+        default = defaults[name]
+        if isinstance(default, str) and "{{" in default:
+            default = environment().from_string(default).render(variables)
+        values[name] = default
+    return environment().get_template(template).render(values)

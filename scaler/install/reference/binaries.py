@@ -77,10 +77,8 @@ def architecture(programs: Mapping[str, Program]) -> str:
 
 
 def host_files(entries: Iterable[Mapping[str, Any]]) -> list[HostFile]:
-    """Return the binaries among the file ``entries`` of a bundle."""
-    return [
-        HostFile(each["sha256"], directory() / each["sha256"], each["dest"]) for each in entries if "binary" in each
-    ]
+    """Return the files to transfer for a bundle's ``entries`` of binaries."""
+    return [HostFile(entry["sha256"], directory() / entry["sha256"], entry["dest"]) for entry in entries]
 
 
 def with_fetch(
@@ -112,13 +110,14 @@ def architecture_errors(
 
 
 def refused_logins(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program]) -> list[Finding]:
-    """Return a finding for each new host on which the host key check, the login or sudo fails.
-
-    This check runs only if ``programs`` still have to be copied: preflight would report the failure after the slow
-    copy.
-    """
+    """Check the logins before a join if ``programs`` are not inspected yet; preflight would do so only after that."""
     if all(map(needs, programs.values())):
         return []
+    return check_logins(ssh, hosts)
+
+
+def check_logins(ssh: Ssh, hosts: Sequence[Host]) -> list[Finding]:
+    """Return a finding for each host on which the host key check, the login or sudo fails."""
     return [
         Finding(check=error.kind, host=name, message=error.message, remedy=error.hint)
         for name, error in on_each(hosts, lambda host: ssh.run(host, ["true"])).items()

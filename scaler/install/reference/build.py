@@ -12,7 +12,7 @@ from pydantic import ValidationError
 from scaler.errors import InputError, PreflightError
 from scaler.install.reference.bundle import with_renewal
 from scaler.install.reference.units import known_owner
-from scaler.model import node_marks
+from scaler.model import entry_lines, node_marks
 from scaler.model.backend_lines import is_backend
 from scaler.model.base import input_error
 from scaler.model.worker_model import (
@@ -207,6 +207,18 @@ def differences(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
         for each in check(model, worker)
     )
     return (f"{worker.node.name}: {path}: {reason}" for path, reason in found)
+
+
+def moved_names(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
+    """Yield a message for each name, as of a registry, that has another address in /etc/hosts of ``worker``."""
+    in_model = entry_lines.addresses_by_name(model.hosts)
+    on_worker = entry_lines.addresses_by_name(worker.setup.host_entries)
+    for name in sorted((in_model.keys() & on_worker.keys()) - model.node_names):
+        if outdated := in_model[name] - on_worker[name]:
+            yield (
+                f"/etc/hosts of new nodes gives {name} the address {min(outdated)}, "
+                f"but {worker.node.name} has {min(on_worker[name])}"
+            )
 
 
 def _file_differences(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:

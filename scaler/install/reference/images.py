@@ -6,7 +6,7 @@ import base64
 import hashlib
 import re
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.kube import ForbiddenError, Kube, resources
 from scaler.gateways.local.files import write_atomically
@@ -16,7 +16,7 @@ from scaler.install.reference.binaries import directory, has_copy
 from scaler.model.docker import docker_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
@@ -48,7 +48,10 @@ def import_command(client: str) -> list[str]:
 def fetch_images(
     ssh: Ssh, kube: Kube, host: Host, client: str, wanted: Iterable[str], progress: Callable[[str], None]
 ) -> dict[str, str]:
-    """Copy the ``wanted`` and the imported images that ``host`` has; return the SHA-256 of each archive, by image."""
+    """Copy the ``wanted`` and the imported images that ``host`` has; return the SHA-256 of each archive, by image.
+
+    An imported image whose export fails has an empty digest.
+    """
     with Threads(2) as pool:
         exports = {image: pool.submit(_export, ssh, host, client, image) for image in wanted}
         imported = imported_images(kube, host.name)
@@ -63,7 +66,7 @@ def fetch_images(
             progress(f"copying the image {image} from {host.name}")
             digests[image] = _export(ssh, host, client, image)
             write_atomically(record, digests[image].encode())
-    return {image: digest for image, digest in digests.items() if digest}
+    return {image: digest for image, digest in digests.items() if digest or image in imported}
 
 
 def imported_images(kube: Kube, node: str) -> dict[str, str]:
@@ -72,16 +75,23 @@ def imported_images(kube: Kube, node: str) -> dict[str, str]:
         pods = kube.get(resources.PODS, fields=f"spec.nodeName={node}")
     except ForbiddenError:
         return {}
-    return {
-        container["image"]: each["imageID"]
-        for pod in pods
-        if pod["spec"].get("hostNetwork")
-        and any(owner["kind"] == "DaemonSet" for owner in pod["metadata"].get("ownerReferences", ()))
-        for kind in ("initContainer", "container")
-        for container in pod["spec"].get(f"{kind}s", ())
-        for each in pod.get("status", {}).get(f"{kind}Statuses", ())
-        if each["name"] == container["name"] and _NOT_PULLED.match(each.get("imageID", ""))
-    }
+    images: dict[str, str] = {}
+    for pod in pods:
+        owners = {owner["kind"] for owner in pod["metadata"].get("ownerReferences", ())}
+        if pod["spec"].get("hostNetwork") and "DaemonSet" in owners:
+            images.update(_imported_by(pod))
+    return images
+
+
+def _imported_by(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield name and ID of each image of ``pod`` that was not pulled."""
+    for kind in ("initContainer", "container"):
+        statuses = pod.get("status", {}).get(f"{kind}Statuses", ())
+        image_ids = {status["name"]: status.get("imageID", "") for status in statuses}
+        for container in pod["spec"].get(f"{kind}s", ()):
+            image_id = image_ids.get(container["name"], "")
+            if _NOT_PULLED.match(image_id):
+                yield container["image"], image_id
 
 
 def _export(ssh: Ssh, host: Host, client: str, image: str) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
@@ -14,7 +13,7 @@ from scaler.install.reference.component_files import find
 from scaler.model.endpoints import join_host_port
 from scaler.model.names import is_address
 from scaler.model.setting_lines import with_address, with_word
-from scaler.model.worker_model import placeholder
+from scaler.model.worker_model import PLACEHOLDER, placeholder
 from scaler.pki.certificates import alternative_names
 
 if TYPE_CHECKING:
@@ -111,6 +110,12 @@ class Part:
             text = with_word(text, old, new)
         return text
 
+    def server_for(self, server: str, host: Host) -> str:
+        """Return the URL for a kubeconfig on ``host``, where the reference's kubeconfig has ``server``."""
+        server = with_own_server(server, self.host, host.address)
+        renamed = self.replace_identity(server, host)
+        return server if renamed == server else _without_balancer(renamed, host.address)
+
     def replace_addresses(self, text: str, host: Host) -> str:
         """Return the settings in ``text`` with the reference's own addresses replaced by the addresses of ``host``."""
         for old, new in self._addresses(host):
@@ -166,10 +171,30 @@ def with_own_server(text: str, reference: Host, address: str) -> str:
 
 def node_with_own_server(model: WorkerModel, reference: Host) -> WorkerModel:
     """Return the model of the node on the master ``reference``, so that no copy uses the reference's API server."""
-    own = partial(with_own_server, reference=reference, address=placeholder("node_ip"))
-    clients = {"kubelet": model.kubelet, "kube_proxy": model.kube_proxy}
-    moved = {name: each.model_copy(update={"server": own(each.server)}) for name, each in clients.items() if each}
-    return model.model_copy(update={**moved, "texts": {path: own(text) for path, text in model.texts.items()}})
+    address = placeholder("node_ip")
+    texts = {path: with_own_server(text, reference, address) for path, text in model.texts.items()}
+    clients = {}
+    for name, client in (("kubelet", model.kubelet), ("kube_proxy", model.kube_proxy)):
+        if client is None:
+            continue
+        server = with_own_server(client.server, reference, address)
+        names_reference = with_word(server, reference.name, "") != server
+        if names_reference or PLACEHOLDER.search(server):
+            server = _without_balancer(server, address)
+            master_flag = re.compile(rf"""(--master[= ]+["']?){re.escape(client.server)}(?![\w.:-])""")
+            texts = {path: master_flag.sub(rf"\g<1>{server}", text) for path, text in texts.items()}
+        clients[name] = client.model_copy(update={"server": server})
+    return model.model_copy(update={**clients, "texts": texts})
+
+
+def _without_balancer(own_url: str, address: str) -> str:
+    """Return a master's ``own_url`` if its port is 6443, or else the URL of the API server at ``address``.
+
+    On the reference, another port belongs to a load balancer, which the new master may lack.
+    """
+    if own_url.rstrip("/").endswith(":6443"):
+        return own_url
+    return f"https://{join_host_port(address, 6443)}"
 
 
 def with_ipv6(ssh: Ssh, part: Part, hosts: Sequence[Host]) -> Part:

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
-from scaler.install.reference.master import with_own_server
 from scaler.pki import alike, bundles
 from scaler.pki.certificates import Pair, check_ca
 
@@ -125,6 +124,6 @@ def issue(
         for path, config in part.setup.kubeconfigs.items():
             if path in cas:
                 user = kubeconfig.embedded_user(*alike.issue(config.certificate, cas[path], renamed, now))
-                server = renamed(with_own_server(config.server, part.host, host.address))
+                server = part.server_for(config.server, host)
                 files[path] = kubeconfig.render(server, ca_data, user)
     return files

@@ -37,7 +37,7 @@ from scaler.pki.alike import identity
 from scaler.plan.plan import FromMaster, NodeEntries
 from scaler.plan.recipes.add_master import WITHOUT_NODE, MasterBuild
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
-from scaler.preflight import as_text
+from scaler.preflight import NEXT_STEP, as_text
 from scaler.preflight.parity import planned
 
 if TYPE_CHECKING:
@@ -118,11 +118,11 @@ class ReferenceMasters(MasterInstaller):
         parts = reference.parts
         programs = {path: Program(sha256=digest) for part in parts for path, digest in part.setup.programs.items()}
         if refused := binaries.refused_logins(session.ssh, hosts, programs):
-            raise PreflightError(as_text(refused), hint="nothing was changed")
+            raise PreflightError(as_text(refused), hint=NEXT_STEP)
         binaries.inspect_programs(session.ssh, source, programs)
         if errors := binaries.architecture_errors(session.ssh, hosts, programs, source.name):
             lines = (f"{name}: refused: system: {e.message} → {e.hint}" for name, e in errors.items())
-            raise PreflightError("\n".join(lines), hint="nothing was changed")
+            raise PreflightError("\n".join(lines), hint=NEXT_STEP)
         result = MasterBuild()
         if addition.group == "masters":
             result = _prepare_node(session, state, hosts, reference.part(etcd=False), progress)
@@ -305,8 +305,10 @@ def _prepare_node(
     model = build([original], control_plane.from_flags([flags], network_daemonset=daemonset), node.name, common)
     model = master.node_with_own_server(model, part.host)
     _check_kubelet_user(session.kube, part, model)
-    source = workers.copy_from_node(session, model, state, original, progress)
-    renews = permissions.may_renew(session.kube, hosts[0].name)
+    warnings: list[str] = []
+    source = workers.copy_from_node(session, model, state, original, progress, warn=warnings.append)
+    if not permissions.may_renew(session.kube, hosts[0].name):
+        warnings.append("this run adds the missing RBAC binding that lets kubelets renew certificates")
     source = workers.with_pod_cidrs(source, cluster, state, hosts)
     return MasterBuild(
         # The controllers may use the node's local load balancer.
@@ -315,7 +317,7 @@ def _prepare_node(
         node_source=source.model_copy(update={"cordoned": node.spec.unschedulable}),
         entries=workers.entries_to_add(session, model.with_nodes(former), state, hosts),
         untouched="on other hosts, every line that names no master; the existing members of etcd are never restarted",
-        warnings=() if renews else ("this run adds the missing RBAC binding that lets kubelets renew certificates",),
+        warnings=tuple(warnings),
     )
 
 

@@ -22,7 +22,7 @@ from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.host.read.files import ACCEPT_RA
 from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, pod_files, stored, system, worker
-from scaler.install.reference.build import differences
+from scaler.install.reference.build import differences, moved_names
 from scaler.install.reference.images import fetch_images, image_client
 from scaler.install.workers import (
     API_CLIENT_SIGNER,
@@ -46,7 +46,7 @@ from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, requ
 from scaler.plan import pod_cidrs
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes.add_node import MODEL_STEPS, NodeBuild
-from scaler.preflight import as_text
+from scaler.preflight import NEXT_STEP, as_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -109,9 +109,12 @@ class ModelWorkers(WorkerInstaller):
     def fetch_programs(self, session: PlanningSession, hosts: Sequence[Host], progress: Progress) -> None:
         """Copy the model's programs from a worker."""
         model = self.usable_model()
-        refused = binaries.refused_logins(session.ssh, hosts, model.programs)
+        if all(binaries.has_copy(program.sha256) for program in model.programs.values()):
+            return
+        # Copying is slow, so a wrong login is reported first.
+        refused = binaries.check_logins(session.ssh, hosts)
         if refused and len(refused) == len(hosts):
-            raise PreflightError(as_text(refused), hint="nothing was changed")
+            raise PreflightError(as_text(refused), hint=NEXT_STEP)
         binaries.fetch_programs(session.ssh, source_hosts(session.cluster, model), model.programs, progress)
 
     def prepare_build(
@@ -123,8 +126,13 @@ class ModelWorkers(WorkerInstaller):
             return NodeBuild()
         model = _without_ipv6_ranges(self.usable_model(), state)
         running = _read_running(session, model, state, progress)
-        warnings = (*self._compare(session, model, running), *_moved_names(model, running)) if running else ()
-        return NodeBuild(MODEL_STEPS, copy_from_node(session, model, state, running, progress), warnings=warnings)
+        warnings: list[str] = []
+        if running:
+            warnings += self._compare(session, model, running)
+            refresh = _refresh_command(running.node.name)
+            warnings += [f"{moved}; to update the worker model: {refresh}" for moved in moved_names(model, running)]
+        source = copy_from_node(session, model, state, running, progress, warn=warnings.append)
+        return NodeBuild(MODEL_STEPS, source, warnings=tuple(warnings))
 
     def _compare(self, session: PlanningSession, model: WorkerModel, running: RunningWorker) -> Iterator[str]:
         """Refuse a model that differs from ``running``; only warn about files that earlier releases did not collect."""
@@ -180,8 +188,7 @@ class ModelWorkers(WorkerInstaller):
 
     def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
         """Return whether the host's cache has exactly the model's programs."""
-        del store, settings
-        return has_cached(ssh, host, {each.sha256 for each in stored.read(self._directory).programs.values()})
+        return has_cached(ssh, host, {file.digest for file in self.prefetch_files(store, settings)})
 
     def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries:
         """Return the masters that resolve node names, and the nodes with routes."""
@@ -358,7 +365,13 @@ def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | Non
 
 
 def copy_from_node(
-    session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
+    session: PlanningSession,
+    model: WorkerModel,
+    state: ClusterState,
+    running: RunningWorker | None,
+    progress: Progress,
+    *,
+    warn: Callable[[str], None],
 ) -> FromModel:
     """Copy the images of the ``running`` node and inspect its programs; without one, copy both from a master."""
     if running:
@@ -373,6 +386,9 @@ def copy_from_node(
         masters = [host for host in session.cluster.masters if (node := state.node(host.name)) and node.ready]
         binaries.fetch_programs(session.ssh, masters, model.programs, progress)
         images = _masters_images(session, model, masters, progress)
+    if failed := ", ".join(image for image, digest in images.items() if not digest):
+        origin = running.node.name if running else "a master"
+        warn(f"{origin} cannot export its imported images {failed}; if new nodes cannot pull them, import them there")
     routes = running.routes if running else {}
     allocated = (by_family((node.internal_ip, node.internal_ip6), node.spec.pod_cidrs) for node in state.nodes)
     routes = {address: cidr or routes.get(address, "") for each in allocated for address, cidr in each.items()}
@@ -381,7 +397,7 @@ def copy_from_node(
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
         routes={address: cidr for address, cidr in routes.items() if cidr},
-        images=images,
+        images={image: digest for image, digest in images.items() if digest},
     )
 
 
@@ -433,17 +449,6 @@ def _read_node(session: PlanningSession, model: WorkerModel, node: Node, *, indi
     host, pod_cidr = session.cluster.hosts()[node.name], session.cluster.settings.pod_cidr
     daemonset, paths = model.control_plane.network_daemonset, (*model.files, *model.programs)
     return worker.read(session.ssh, host, node, pod_cidr, daemonset=daemonset, paths=paths, indirect=indirect)
-
-
-def _moved_names(model: WorkerModel, running: RunningWorker) -> Iterator[str]:
-    """Yield a warning for each name, as of a registry, that has another address in /etc/hosts of ``running``."""
-    node, (old, new) = running.node.name, map(entry_lines.addresses_by_name, (model.hosts, running.setup.host_entries))
-    for name in sorted((old.keys() & new.keys()) - {*model.nodes, *model.verified, model.reference}):
-        if outdated := old[name] - new[name]:
-            yield (
-                f"/etc/hosts of new nodes gives {name} the address {min(outdated)}, but {node} has {min(new[name])}; "
-                f"to update the worker model: {_refresh_command(node)}"
-            )
 
 
 def _refresh_command(node: str) -> str:
@@ -512,9 +517,7 @@ def entries_to_add(
         if isinstance(error, ScalerError):
             raise error
     entries = _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
-    lines = hosts_file_lines(
-        session.cluster, state, hosts, model.hosts, [*model.nodes, *model.verified, model.reference]
-    )
+    lines = hosts_file_lines(session.cluster, state, hosts, model.hosts, model.node_names)
     return entries.model_copy(update={"hosts": lines, "addresses6": _choose_ipv6(session, model, state, hosts)})
 
 

@@ -17,14 +17,14 @@ from scaler.lint import rules
 from scaler.lint.rules.values import feature_gates
 from scaler.maintenance.upgrade import facts
 from scaler.maintenance.upgrade.versions import containerd_successors
-from scaler.model import edited_files, node_features, profiles
+from scaler.model import component_versions, edited_files, node_features, profiles
 from scaler.model.redaction import redact
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
 from scaler.model.versions import minor, parts, release
 from scaler.plan.departure import masters_by_alias
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Hashable, Iterator, Mapping
 
     from scaler.facts.components.collect import Unit
     from scaler.facts.components.model import Component
@@ -70,6 +70,8 @@ class HostCheck:
         self._binaries = binaries
         self._cluster, self._host, self._installed, self._upgrade = cluster, host, installed, upgrade
         self._units = {unit.component: unit for unit in installed.setup.units}
+        self._parsed: dict[Hashable, Component] = {}
+        self._findings: dict[Hashable, list[rules.LintFinding]] = {}
         self._variables = dict(self._own_values())
         given = cluster.variables_of(host).get("overwrite_files") or []
         self._patterns = [str(each) for each in (given if isinstance(given, list) else str(given).split(","))]
@@ -132,7 +134,7 @@ class HostCheck:
             yield "_kubelet_on_master", any(master.name == self._host.name for master in self._cluster.masters)
 
         def value(component: str, flag: str, field: str = "") -> str:
-            found = _component(self._units[component], {}).value(flag, field) if component in self._units else None
+            found = self._component(component, {}).value(flag, field) if component in self._units else None
             return found.value if found else ""
 
         yield "node_ip6", value("kubelet", "node-ip").partition(",")[2]
@@ -146,7 +148,9 @@ class HostCheck:
         variables = self._cluster.variables_of(self._host) | self._variables
         settings = self._upgrade.applied_to(self._cluster.settings)
         present = next(iter(self._installed.versions_of(name)), self._wanted(name))
-        old = component_files.render(name, settings, variables | {f"{project_of(name)}_version": present})
+        old = component_files.render(
+            name, settings, variables | {component_versions.VARIABLES[project_of(name)]: present}
+        )
         new, texts = component_files.render(name, settings, variables), self._texts(name)
         refused = any(each.error for each in self._lint(name, pending, {})) or bool(self._refusals(name, pending, {}))
         # This machine may be unable to run the new binary, and any minor can remove a gate.
@@ -156,14 +160,14 @@ class HostCheck:
         return {path: new[path] for path in changed if path in texts and texts[path] != new[path]}
 
     def _gates(self, name: str, texts: Mapping[str, str]) -> set[tuple[str, str]]:
-        return {(gate, value) for gate, value, _ in feature_gates(_component(self._units[name], texts))}
+        return {(gate, value) for gate, value, _ in feature_gates(self._component(name, texts))}
 
     def _refusals(self, name: str, pending: list[str], texts: Mapping[str, str]) -> list[str]:
         """Return why the new binary of a component would not start, with ``texts`` in place of its files."""
         if name not in pending or project_of(name) != "kubernetes":
             return []
         settings = self._upgrade.applied_to(self._cluster.settings).for_host(self._host)
-        reasons = self._binaries.refusals(_component(self._units[name], texts), settings)
+        reasons = self._binaries.refusals(self._component(name, texts), settings)
         return [f"{reason} (delete it from the inventory, or from a file that you edited)" for reason in reasons]
 
     def _runtime_warnings(self, pending: list[str]) -> Iterator[str]:
@@ -179,21 +183,33 @@ class HostCheck:
 
     def _lint(self, name: str, pending: list[str], texts: Mapping[str, str]) -> list[rules.LintFinding]:
         """Return the findings for a component after the upgrade, with ``texts`` in place of its files."""
-        unit, versions = self._units[name], self._upgrade.versions
-        at = self._wanted(name) if name in pending else unit.version or unit.running
-        runtime = {each: self._wanted(each) for each in RUNTIME if each in pending}
-        subject = rules.LintSubject(
-            _component(unit, texts),
-            at,
-            unit.running or unit.version or at,
-            versions["kubernetes"],
+        key = (name, tuple(pending), tuple(texts.items()))
+        if key not in self._findings:
+            self._findings[key] = rules.examine(self._host.name, self._lint_subject(name, pending, texts))
+        return self._findings[key]
+
+    def _lint_subject(self, name: str, pending: list[str], texts: Mapping[str, str]) -> rules.LintSubject:
+        unit = self._units[name]
+        version = self._wanted(name) if name in pending else unit.version or unit.running
+        runtime = {program: self._wanted(program) for program in RUNTIME if program in pending}
+        return rules.LintSubject(
+            self._component(name, texts),
+            version,
+            unit.running or unit.version or version,
+            self._upgrade.versions["kubernetes"],
             self._installed.setup.machine.model_copy(update=runtime),
             masters_by_alias(self._cluster, self._host.name),
         )
-        return rules.examine(self._host.name, subject)
+
+    def _component(self, name: str, texts: Mapping[str, str]) -> Component:
+        """Return the settings of a component with ``texts`` in place of its files; each variant is parsed once."""
+        key = (name, tuple(texts.items()))
+        if key not in self._parsed:
+            self._parsed[key] = _parse_component(self._units[name], texts)
+        return self._parsed[key]
 
 
-def _component(unit: Unit, texts: Mapping[str, str]) -> Component:
+def _parse_component(unit: Unit, texts: Mapping[str, str]) -> Component:
     return read.of_unit(
         unit.component,
         [Text(path=each.path, text=texts.get(each.path, each.text)) for each in unit.files],

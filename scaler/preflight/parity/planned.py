@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import posixpath
 import shlex
-from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Text
@@ -30,7 +29,6 @@ _TEMPLATES = {
     ETCD: {"/etc/etcd/etcd.conf": "etcd/etcd.conf.j2", "/etc/etcd/etcd.yaml": "etcd/etcd.yaml.j2"},
 }
 _OF_ETCD = {"etcd-ca", "etcd-server", "etcd-peer"}
-_environment = cache(templates.environment)
 
 
 def _paths_on_host(name: str) -> list[str]:
@@ -45,20 +43,19 @@ def own_files(
     cluster: Cluster, host: Host, components: Sequence[str], credentials: Mapping[str, bytes], profile: str
 ) -> dict[str, bytes]:
     """Return the units and files that scaler's roles install on ``host``, by path."""
-    settings, values, wanted = cluster.settings, dict[str, Any](), dict[str, str]()
-    given = {**settings.model_dump(mode="json", exclude_none=True), **cluster.variables_of(host)}
+    given = {**cluster.settings.model_dump(mode="json", exclude_none=True), **cluster.variables_of(host)}
     given |= {"node_name": host.name, "node_ip": host.address, profiles.VARIABLE: profile}
     given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
-    environment = _environment()
-    for name in components:
-        for key, value in templates.role_defaults(name).items():
-            values[key] = environment.from_string(value).render(given) if isinstance(value, str) and value else value
-        wanted |= {f"{_UNITS}/{name}.service": f"{name}/{name}.service.j2", **_TEMPLATES.get(name, {})}
-    return {
-        **{path: environment.get_template(name).render(values | given).encode() for path, name in wanted.items()},
-        **{path: content for name, content in credentials.items() for path in _paths_on_host(name)},
-        **{path: file.read_bytes() for path, file in _given_files(cluster, components).items()},
-    }
+    files = {}
+    for component in components:
+        unit = {f"{_UNITS}/{component}.service": f"{component}/{component}.service.j2"}
+        for path, template in (unit | _TEMPLATES.get(component, {})).items():
+            files[path] = templates.render_as_role(component, template, given).encode()
+    for name, content in credentials.items():
+        files.update(dict.fromkeys(_paths_on_host(name), content))
+    for path, source in _given_files(cluster, components).items():
+        files[path] = source.read_bytes()
+    return files
 
 
 def _given_files(cluster: Cluster, components: Sequence[str]) -> dict[str, Path]:

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from scaler.adopt import commands
 from scaler.errors import PreflightError
+from scaler.facts.components.model import Text
 from tests.messages import naming
 from tests.unit.adopt import readings
 from tests.unit.adopt.readings import found, value
@@ -124,3 +125,18 @@ def test_an_api_server_whose_certificate_lacks_its_address_is_read_by_name_and_g
     can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
     assert can["add-node"].why == naming("server.kubernetes.local")
     assert [name for name in can if can[name].supported] == ["status", "lint", "verify", "kubectl", "remove-node"]
+
+
+@pytest.mark.parametrize(("unit_name", "restores"), [("etcd.service", True), ("etcd3.service", False)])
+def test_restore_needs_the_usual_units_and_defrag_does_not(unit_name: str, *, restores: bool) -> None:
+    snapshot = readings.cluster()
+    (master,) = snapshot.masters
+    units = []
+    for unit in master.set_up.units:
+        name = unit_name if unit.component == "etcd" else f"{unit.component}.service"
+        units.append(unit.model_copy(update={"files": (Text(path=f"/units/{name}", text=""),)}))
+    master = master.model_copy(update={"set_up": master.set_up.model_copy(update={"units": tuple(units)})})
+    snapshot = snapshot.model_copy(update={"masters": (master,), "etcd": (master,)})
+    supported = {command.name: command.supported for command in commands.judge(snapshot, etcd=True)}
+    assert supported["defrag"]
+    assert supported["restore"] is restores

@@ -66,7 +66,7 @@ def registered(directory: Path, *, allocated: bool = True) -> Any:
     model, state = model_of(running), examples.state(running.node, dual(2, 1, allocated=allocated).node)
     context.cluster, context.ssh = context.cluster.model_copy(update={"workers": (N1,)}), SSH
     source = workers.with_pod_cidrs(
-        workers.copy_from_node(context, model, state, running, print), context.cluster, state, [NEW]
+        workers.copy_from_node(context, model, state, running, print, warn=print), context.cluster, state, [NEW]
     )
     entries = workers.entries_to_add(context, model, state, [NEW])
     context.plan = context.plan.model_copy(update={"from_model": source, "entries": entries})

@@ -14,6 +14,7 @@ from scaler.install.reference.workers import copy_from_node
 from scaler.model.inventory import Host
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
+from tests.messages import naming
 from tests.unit import examples
 from tests.unit.examples import host
 from tests.unit.install.reference.workers import model_of, worker
@@ -90,5 +91,16 @@ def test_without_a_ready_worker_the_images_come_from_a_master_that_answers(
     session = Mock(cluster=cluster, ssh=Mock(run=export), kube=FakeKube(FakeClock()), clock=FakeClock())
     model = model_of(worker(1)).model_copy(update={"programs": {}, "packages": {"/usr/bin/ctr": "containerd"}})
     state = examples.state(*(examples.node(each.name, each.address) for each in cluster.masters))
-    images = copy_from_node(session, model, state, None, print).images
+    images = copy_from_node(session, model, state, None, print, warn=print).images
     assert (directory() / images[cluster.settings.pause_image]).read_text() == "m2"
+
+
+def test_warns_of_an_imported_image_that_cannot_be_exported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path))
+    cluster = examples.cluster().model_copy(update={"workers": (host("n1", 1),)})
+    ssh = Mock(run=lambda *_: SshResult(0, "", "ctr: content digest not found"))
+    session = Mock(cluster=cluster, ssh=ssh, kube=with_pod("sha256:ab"), clock=FakeClock())
+    model = model_of(worker(1)).model_copy(update={"packages": {"/usr/bin/ctr": "containerd"}})
+    warnings: list[str] = []
+    assert copy_from_node(session, model, examples.state(), worker(1), print, warn=warnings.append).images == {}
+    assert warnings == [naming("n1", "calico/cni:v3")]

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
 from scaler import steps
+from scaler.errors import PreflightError
+from scaler.gateways.ssh import LoginError
 from scaler.install.installer import choose, node_installer
 from scaler.install.node_access import RENEWAL_BINDING
-from scaler.install.reference import bundle
+from scaler.install.reference import binaries, bundle
 from scaler.install.reference.workers import AdoptedWorkers, ModelWorkers
 from scaler.install.workers import TemplateWorkers
+from scaler.model.worker_model import Program
 from scaler.plan.plan import NodeEntries
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import MODEL_STEPS
+from scaler.preflight import NEXT_STEP
 from tests.unit import examples
 from tests.unit.install.reference.new_hosts import joining, source
 
@@ -94,3 +99,18 @@ def test_a_kubelet_joins_only_with_the_address_of_the_inventory(tmp_path: Path, 
     ready["lastHeartbeatTime"] = "2020-01-01T00:00:00Z"
     failures = steps.find("kubelet_joined").apply(fakes.context, fakes.hosts)
     assert failures == {} if joins else address in failures["n1"]
+
+
+def test_prefetch_reports_a_refused_login_before_it_copies_inspected_programs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path))
+    program = Program(sha256="a" * 64)
+    binaries.directory().mkdir()
+    (binaries.directory() / f"{program.sha256}.needs").write_text("{}")
+    model = source().model.model_copy(update={"programs": {"/bin/kubelet": program}})
+    monkeypatch.setattr(ModelWorkers, "usable_model", lambda _: model)
+    ssh = Mock(run=Mock(side_effect=LoginError("wrong key")), fetch=Mock(side_effect=AssertionError("copied")))
+    with pytest.raises(PreflightError, match="wrong key") as refused:
+        ModelWorkers(tmp_path).fetch_programs(Mock(ssh=ssh, cluster=examples.cluster()), [examples.N1], print)
+    assert refused.value.hint == NEXT_STEP

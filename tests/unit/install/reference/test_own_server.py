@@ -20,6 +20,7 @@ from tests.unit.install.reference.workers import OTHER, model_of, worker
 
 M1, M2 = host("m1", 1), host("m2", 2)
 OWN, VIP = "https://10.0.0.2:6443", "https://10.0.0.100:8443"
+BALANCER_ON_M1 = ["https://m1:8443", "https://10.0.0.1:8443", "https://m1"]
 SERVERS = [
     *((f"https://{name}:6443", OWN) for name in ("10.0.0.1", "m1", "M1.example.test")),
     *((url, url) for url in (VIP, "https://127.0.0.1:6443", "https://10.0.0.10:6443", "https://m10:6443")),
@@ -41,7 +42,7 @@ def test_controllers_use_their_own_server_and_tokens_keep_their_issuer(old: str,
     assert master_files(master.Part(M1, setup, frozenset({"/webhook.kubeconfig"})), M2, ()) == texts(new)
 
 
-@pytest.mark.parametrize(("old", "new"), SERVERS)
+@pytest.mark.parametrize(("old", "new"), [*SERVERS, *((url, OWN) for url in BALANCER_ON_M1)])
 def test_issued_credentials_have_the_own_server_and_all_names(old: str, new: str) -> None:
     ca, now, names = create_ca("ca"), datetime.now(UTC), (M1.address, "10.0.0.100")
     pem = issue(ca, CertificateSubject("api", addresses=names), [SERVER], now).certificate.decode()
@@ -77,3 +78,13 @@ def test_only_the_load_balancer_that_the_kubelet_uses_is_copied(monkeypatch: pyt
     monkeypatch.setattr(collector, "add_service", lambda process: copied.extend(process.argv))
     collector.add_local_balancer()
     assert copied == ["kube-nginx"]
+
+
+@pytest.mark.parametrize("server", BALANCER_ON_M1)
+def test_the_node_of_a_master_expects_no_load_balancer_on_its_own_address(server: str) -> None:
+    original = worker(1, f"--master={server}", name="m1")
+    original.setup.kubeconfigs["/k/kubeconfig"] = FoundKubeconfig(server=server)
+    model = master.node_with_own_server(model_of(original), M1)
+    values = NodeValues(M2.name, M2.address)
+    assert values.fill(model.kubelet.server) == OWN
+    assert model.rendered(values, {})[OTHER] == f"--master={OWN}"
