@@ -4,7 +4,6 @@ import base64
 import contextlib
 import glob
 import hashlib
-import json
 import os
 import re
 import socket
@@ -23,11 +22,11 @@ from scaler.host.common import (
     link,
     output,
     processes,
-    read_bytes,
     small_file,
     sockets,
 )
 from scaler.host.read.components import CERT_DIR, unit_files, unit_that_starts
+from scaler.host.read.records import load
 from scaler.host.unit_files import expand_variables, parse_unit
 
 SERVICES = (*COMPONENTS, "pod-routes", "flanneld")
@@ -226,12 +225,6 @@ def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
             yield name, unit, process, unit_text(files)
         elif name in in_pods and name in COMPONENTS:
             yield name, "", in_pods[name], ""
-
-
-def load(path: str) -> Json:
-    with contextlib.suppress(ValueError, TypeError):
-        return dict(json.loads(read_bytes(path).decode()))
-    return {}
 
 
 def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> Json:

@@ -9,12 +9,12 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import IntegrityError, PreflightError, ScalerError
-from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import sha256, write_atomically
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.meter import Meter
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, host_script, on_each
-from scaler.host.change.transfer import elf
+from scaler.host.digests import digest_of
+from scaler.host.read.transfer import elf
 from scaler.install.transfer import HostFile
 from scaler.model.base import Value
 from scaler.model.names import ARCHITECTURES

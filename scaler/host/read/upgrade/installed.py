@@ -4,11 +4,10 @@ import os
 import shutil
 from typing import Dict, List
 
-from scaler.host.change.renewal import unedited_names
-from scaler.host.change.upgrade.previous import copy_of, directory_of, receipt_of
 from scaler.host.common import RECORDS, Json, output, read_text
 from scaler.host.read.components import read as read_components
 from scaler.host.read.components import version
+from scaler.host.read.records import copy_of, directory_of, receipt_of, unedited_names
 
 
 def read(files: Dict[str, List[str]], places: List[str], profile: str, records: str = RECORDS) -> Json:
