@@ -18,22 +18,27 @@ if TYPE_CHECKING:
 
 def add_to_join(session: Session, plan: Plan) -> Plan:
     """Return ``plan`` with a step that spreads scaler's own CoreDNS; a plan for masters reports any other DNS."""
-    if plan.empty or not (_installed_dns(session) or plan.adds_to == "masters"):
+    if plan.empty or not (_has_own_dns(session) or plan.adds_to == "masters"):
         return plan
-    placement = _read(session)
+    placement = _read_placement(session)
+    if placement is None:
+        return plan
     # A host that joins may be a node that is drained first.
-    if placement is None or len(placement.nodes - set(plan.hosts_of("drains"))) > 1:
+    remaining_nodes = placement.nodes - set(plan.hosts_of("drains"))
+    if len(remaining_nodes) > 1:
         return plan
     if not _may_spread(session, placement):
+        # Without nodes to evict on, the step only reports where DNS runs.
         return dns.after_join(plan, evicts_on=())
     # Right after init, the pods on the master may not be Ready yet.
-    return dns.after_join(plan, evicts_on=placement.nodes or [master.name for master in session.cluster.masters])
+    dns_nodes = placement.nodes or [master.name for master in session.cluster.masters]
+    return dns.after_join(plan, evicts_on=dns_nodes)
 
 
 def add_to_maintenance(session: Session, state: ClusterState, plan: Plan) -> Plan:
     """Return ``plan`` with a step that spreads scaler's own CoreDNS again, if a drain leaves it only one node."""
     drained = plan.batches("awaits-evicted-pods")
-    placement = _read(session) if drained and len(state.nodes) > 1 and _installed_dns(session) else None
+    placement = _read_placement(session) if drained and len(state.nodes) > 1 and _has_own_dns(session) else None
     if placement is None or not _may_spread(session, placement):
         return plan
     accepting = {*placement.nodes, *placement.free_nodes(state.nodes)}
@@ -42,27 +47,28 @@ def add_to_maintenance(session: Session, state: ClusterState, plan: Plan) -> Pla
     return dns.after_drains(plan, evicts_on=accepting)
 
 
-def add_to_upgrade(session: Session, state: ClusterState, plan: Plan) -> Plan:
-    """Like ``add_to_maintenance``. Pods with a new image avoid the old ones, so they may all start on one node too."""
-    plan = add_to_maintenance(session, state, plan)
-    if plan.dns_nodes or not (plan.upgrade and plan.upgrade.dns):
+def add_to_new_image(session: Session, state: ClusterState, plan: Plan) -> Plan:
+    """Return ``plan`` with a step that spreads CoreDNS: new pods avoid the old ones, and may all start on one node."""
+    if plan.dns_nodes:
         return plan
-    placement = _read(session)
+    placement = _read_placement(session)
     if placement is None or not _may_spread(session, placement):
         return plan
     accepting = {*placement.nodes, *placement.free_nodes(state.nodes)}
     return dns.after_upgrade(plan, evicts_on=accepting) if len(accepting) > 1 else plan
 
 
-def _installed_dns(session: Session) -> bool:
+def _has_own_dns(session: Session) -> bool:
     return coredns.is_installed_by_scaler(session.cluster.settings)
 
 
 def _may_spread(session: Session, placement: DnsPlacement) -> bool:
-    return _installed_dns(session) and placement.deployment == "coredns" and placement.replicas > 1
+    """Return whether DNS is scaler's own CoreDNS, with a replica that answers while another is evicted."""
+    return _has_own_dns(session) and placement.deployment == "coredns" and placement.replicas > 1
 
 
-def _read(session: Session) -> DnsPlacement | None:
+def _read_placement(session: Session) -> DnsPlacement | None:
+    """Return where the pods of DNS run; None if there is no DNS, or if this user may not read it."""
     try:
         return dns_placement.read(session.kube)
     except ForbiddenError:

@@ -51,10 +51,11 @@ def take(session: Session, directory: Path | None, *, keep: int, progress: Calla
     progress(f"saving a snapshot to {target}")
     saved = save(session.etcd, session.name, target, now, progress)
     # Other clusters may share the directory.
-    ours = re.compile(rf"{_NAME}-{re.escape(session.name)}-\d{{8}}-\d{{6}}-[0-9a-f]{{4}}\.db")
-    old, others = snapshots.rotate((path for path in place.iterdir() if ours.fullmatch(path.name)), target, keep)
+    own_name = re.compile(rf"{_NAME}-{re.escape(session.name)}-\d{{8}}-\d{{6}}-[0-9a-f]{{4}}\.db")
+    own_files = [path for path in place.iterdir() if own_name.fullmatch(path.name)]
+    removed, of_other_data = snapshots.rotate(own_files, target, keep)
     # Reading gigabytes again for the same digest would take seconds.
     record = snapshots.read_record(target)
     digest = record.sha256 if record else sha256(target)
     size = target.stat().st_size
-    return SavedSnapshot(target, saved.revision, saved.total_key, size, digest, tuple(old), tuple(others))
+    return SavedSnapshot(target, saved.revision, saved.total_key, size, digest, tuple(removed), tuple(of_other_data))

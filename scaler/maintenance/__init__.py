@@ -1,1 +1,5 @@
-"""Commands that work on the hosts that a cluster has. Each folder has the planning, recipe, steps and view of one."""
+"""Commands that maintain the existing hosts of a cluster, each in its own folder.
+
+``planning`` reads the cluster, ``recipe`` orders the steps, ``steps`` act, and ``view`` describes the plan. Lower
+layers reach this code only through the names in plan/catalog.
+"""

@@ -92,6 +92,11 @@ class Restore(Value):
     needs_tool: tuple[NodeName, ...] = ()
 
     @property
+    def serving(self) -> list[str]:
+        """The names of the masters and the members, each name once."""
+        return list(dict.fromkeys((*self.masters, *self.members)))
+
+    @property
     def suffix(self) -> str:
         """The end of the names of the directories with the old data."""
         return f".before-{self.began:%Y%m%d-%H%M%S}"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pydantic import Field
 
@@ -11,9 +11,12 @@ from scaler.model.endpoints import split_host_port
 from scaler.model.names import Endpoint, NodeName
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from scaler.model.inventory import Cluster, Host
+
+# The fields with which another machine can repeat a move.
+_SUMMARY_FIELDS = {"old", "new", "is_vip", "balancers", "installs_balancers", "on_masters"}
 
 
 class EndpointChange(Value):
@@ -66,3 +69,11 @@ class EndpointChange(Value):
         return cluster.model_copy(
             update={"settings": cluster.settings.model_copy(update=variables), "loadbalancers": balancers}
         )
+
+
+def summarize_move(plan: Mapping[str, Any]) -> EndpointChange | None:
+    """Return what other machines must know of a new endpoint in the JSON of a ``plan``; None if it has none."""
+    move = plan.get("endpoint")
+    if not move or move["old"] == move["new"] or plan.get("rolls_back"):
+        return None
+    return EndpointChange.model_validate({key: value for key, value in move.items() if key in _SUMMARY_FIELDS})

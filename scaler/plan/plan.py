@@ -228,6 +228,10 @@ class AnyPlan(AliasedValue):
         del name
         return False
 
+    def removes_all(self, *names: str) -> bool:
+        """Return whether all of the plan's hosts ``names`` leave the cluster."""
+        return bool(self.removes_from) and set(self.joins).isdisjoint(names)
+
     @property
     def empty(self) -> bool:
         """Return whether there is nothing to do."""
@@ -280,6 +284,7 @@ class Plan(AnyPlan):
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
+    # The next seven fields each belong to one command in maintenance/. Other code reads only the properties below.
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     restore: Restore | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -296,12 +301,18 @@ class Plan(AnyPlan):
     @property
     def result(self) -> str:
         """Return the state of the hosts afterwards, if the change names one; only some runs of a repair reboot."""
-        return "rebooted" if self.reboot else self.kind.result
+        return "rebooted" if self.batches("reboots") else self.kind.result
 
     @property
     def is_rolling(self) -> bool:
         """Return whether the hosts go out of service in turn, each to be finished before the next batch begins."""
-        return bool(self.reboot or (self.drain and self.kind.effect == "maintenance"))
+        drains_for_maintenance = self.drain is not None and self.kind.effect == "maintenance"
+        return drains_for_maintenance or self.reboot is not None
+
+    @property
+    def only_adds_etcd(self) -> bool:
+        """Return whether the plan adds etcd members on their own hosts, which changes no load balancer's backends."""
+        return self.adds_to == "etcd" and self.kind.effect != "maintenance"
 
     @property
     def new_endpoint(self) -> str:

@@ -204,5 +204,6 @@ def test_load_balancers_get_only_keywords_of_their_oldest_version(file: str, kno
 
 
 def test_no_step_needs_an_option_that_systemd_219_lacks() -> None:
-    steps = (assets.PLAYBOOKS.parent / "scaler" / "steps").glob("*.py")
+    source = assets.PLAYBOOKS.parent / "scaler"
+    steps = [path for folder in ("steps", "maintenance") for path in (source / folder).rglob("*.py")]
     assert [path.name for path in steps if re.search(r"systemctl.*--value|Sec=infinity", path.read_text())] == []

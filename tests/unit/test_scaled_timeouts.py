@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).parents[2]
 # These wait for no cluster, or have limits of their own.
 EXEMPT = (
-    "scaler/plan/health.py",  # it only prints commands for the operator
     "scaler/lab/",
     "scaler/gateways/local/scaler_process.py",
 )

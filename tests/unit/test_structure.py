@@ -47,3 +47,24 @@ def test_nothing_imports_a_file_of_tests() -> None:
     importing = re.compile(r"^ *(from|import) tests\b(.*|.*\([^)]*)\btest_", re.MULTILINE)
     files = (ROOT.parent / "tests").rglob("*.py")
     assert [str(path) for path in files if importing.search(path.read_text(encoding="utf-8"))] == []
+
+
+def test_shared_code_reads_no_field_of_a_single_command() -> None:
+    fields = "upgrade|restore|restored_nodes|renewal|reboot|databases|endpoint"
+    reading = re.compile(rf"""(?<!["\w])\w*(?:plan|intended|wanted)(?:\.|\.get\("|\["|, ")(?:{fields})\b""")
+    # This file defines the field that it reads.
+    owners = ("maintenance/", "plan/endpoint_change.py")
+    shared = {str(path): text for path, text in SOURCES.items() if not str(path).startswith(owners)}
+    assert {path: reading.findall(text) for path, text in shared.items() if reading.search(text)} == {}
+
+
+def test_the_output_imports_no_maintenance_command() -> None:
+    importing = [path for path, text in SOURCES.items() if "scaler.maintenance" in text]
+    assert [path for path in importing if path.is_relative_to("cli/output")] == []
+
+
+def test_each_maintenance_command_has_its_planning_recipe_steps_and_view() -> None:
+    commands = [path.parent for path in (ROOT / "maintenance").glob("*/__init__.py")]
+    assert commands
+    for folder in commands:
+        assert {"planning", "recipe", "steps", "view"} <= {path.stem for path in folder.iterdir()}, folder.name

@@ -1,1 +1,1 @@
-"""List and renew the certificates of a cluster."""
+"""List the certificates of a cluster, and approve serving certificates; maintenance/certs renews them."""

@@ -34,7 +34,7 @@ def read(cluster: Cluster) -> list[CertificateSnapshot]:
     except (OSError, ValidationError):
         return []
     workers = {host.name for host in cluster.working()}
-    return [each for each in stored.certificates if each.host in workers]
+    return [certificate for certificate in stored.certificates if certificate.host in workers]
 
 
 def record(cluster: Cluster, found: CertificateList) -> None:

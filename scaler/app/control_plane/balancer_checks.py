@@ -40,47 +40,67 @@ def explain_outage(context: StepContext) -> None:
 
 def uses_balancers(plan: Plan) -> bool:
     """Return whether ``plan`` changes backends, or disables a master for new certificates."""
-    return changes_balancers(plan) or bool(plan.renewal and plan.batches("disables-backend"))
+    if changes_balancers(plan):
+        return True
+    return plan.kind.renews_certificates and bool(plan.batches("disables-backend"))
 
 
 def inspect(context: StepContext) -> list[str]:
     """Read the load balancers, and return the warnings for the plan; raises an error if its run would fail on one."""
-    plan, cluster = context.plan, context.cluster
+    plan = context.plan
     with as_preflight_error():
         stale = host_list(_with_stale_backends(context))
-    for host in plan.reachable(plan.leaving if plan.removes_from == "masters" else ()):
-        if not plan.batches("adds-balancer") and (why := why_vip_stays(context, host)):
+    _must_keep_vip(context)
+    down_warnings = member_lists.balancer_warnings(plan, context.cluster, context.balancers_down)
+    warnings = [warning for warning in down_warnings if warning not in plan.warnings]
+    if stale:
+        warnings.append(_check_stale_backends(context, stale))
+    return warnings
+
+
+def _must_keep_vip(context: StepContext) -> None:
+    """Raise GuardError if no load balancer can take over the VIP from a master that leaves."""
+    plan = context.plan
+    if plan.removes_from != "masters" or plan.batches("adds-balancer"):
+        return
+    for host in plan.reachable(plan.leaving):
+        if why := why_vip_stays(context, host):
             raise GuardError(
                 f"{host.name} cannot be removed: {why}", hint="start another load balancer first; nothing was changed"
             )
-    warnings = member_lists.balancer_warnings(plan, cluster, context.balancers_down)
-    warnings = [each for each in warnings if each not in plan.warnings]
-    if not stale:
-        return warnings
-    message = f"the backends of {stale} differ from the masters"
+
+
+def _check_stale_backends(context: StepContext, balancers: str) -> str:
+    """Return the warning about the stale backends of ``balancers``; raises PreflightError if the plan must wait."""
+    plan = context.plan
+    message = f"the backends of {balancers} differ from the masters"
     if plan.batches("sets-backends"):
-        return [*warnings, f"{message}; this run updates them"]
-    update = f"update them: {member_lists.command(plan, cluster)}"
-    if plan.renewal:
-        return [*warnings, f"{message}; {update}"]
-    raise PreflightError(message, hint=f"{update}; or stop the load balancer on {stale}; nothing was changed")
+        return f"{message}; this run updates them"
+    advice = f"update them: {member_lists.command(plan, context.cluster)}"
+    if plan.kind.renews_certificates:
+        return f"{message}; {advice}"
+    raise PreflightError(message, hint=f"{advice}; or stop the load balancer on {balancers}; nothing was changed")
 
 
 def inspect_for_rollback(context: StepContext) -> tuple[str, ...]:
     """Return the warnings for the rollback of the run of ``context``."""
     if uses_balancers(context.plan):
         with as_preflight_error():
+            # This read records the load balancers that are down.
             read_backends(context)
     return tuple(member_lists.balancer_warnings(context.plan, context.cluster, context.balancers_down))
 
 
 def _with_stale_backends(context: StepContext) -> Iterator[str]:
+    """Yield the load balancers whose backends differ from the masters, apart from the hosts that join or leave."""
     plan = context.plan
     changing = {host.address for host in (*plan.joining, *plan.leaving)}
     masters = {host.address for host in context.cluster.masters} - changing
     # The other drivers disable a master by deleting it, and add a missing one when they enable the masters.
     lists_disabled = isinstance(driver_of(context), WithSocket)
     for name, backends in read_backends(context).items():
-        found = {backend.address for backend in backends} - changing
-        if found - masters or (lists_disabled and masters - found):
+        addresses = {backend.address for backend in backends} - changing
+        surplus = addresses - masters
+        missing = masters - addresses
+        if surplus or (lists_disabled and missing):
             yield name

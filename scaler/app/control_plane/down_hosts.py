@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
 from scaler.app.leaving_hosts import is_silent
 from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
+from scaler.plan.catalog.changes import REMOVE_COMMANDS
 from scaler.steps.etcd.health import Reason, UnstableError
 
 if TYPE_CHECKING:
@@ -24,33 +25,43 @@ T = TypeVar("T")
 def with_down_host_hints(
     inspect: Callable[Concatenate[Session, Named, P], T],
 ) -> Callable[Concatenate[Session, Named, P], T]:
-    """Return ``inspect`` with a next step for masters and etcd members that are down and not among its hosts."""
+    """Decorate a function that inspects the cluster for a change of some hosts.
+
+    If it fails because another master or etcd member is down, its error gets a hint with the way out.
+    """
 
     @wraps(inspect)
     def with_hints(session: Session, hosts: Named, /, *args: P.args, **kwargs: P.kwargs) -> T:
         try:
             return inspect(session, hosts, *args, **kwargs)
         except ScalerError as e:
-            if is_silent(e) or (isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY):
+            has_unhealthy_member = isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY
+            if is_silent(e) or has_unhealthy_member:
                 named = {host if isinstance(host, str) else host.name for host in hosts}
-                e.hint = "; ".join(filter(None, [e.hint, _hint(session, named)]))
+                if advice := _down_host_advice(session, named):
+                    e.hint = f"{e.hint}; {advice}" if e.hint else advice
             raise
 
     return with_hints
 
 
-def _hint(session: Session, named: Collection[str]) -> str:
+def removal_command(group: str, lost: Sequence[str], group_size: int) -> str:
+    """Return the command that removes the permanently ``lost`` hosts from ``group``, which is masters or etcd."""
+    command = f"scaler {REMOVE_COMMANDS[group]} {' '.join(lost)} --dead"
+    remaining = group_size - len(lost)
+    return f"{command} --allow-even" if remaining % 2 == 0 else command
+
+
+def _down_host_advice(session: Session, named: Collection[str]) -> str:
+    """Return what to do about masters or members that do not answer; empty if the user has ``named`` them all."""
     cluster = session.cluster
     results = on_each((*cluster.masters, *cluster.etcd), lambda host: session.ssh.run(host, ["true"]))
     silent = {name for name, result in results.items() if isinstance(result, ScalerError) and is_silent(result)}
-    for command, group in (("remove-master", cluster.masters), ("remove-etcd", cluster.etcd)):
-        down = [host.name for host in group if host.name in silent]
-        others, staying = [name for name in down if name not in named], len(group) - len(down)
+    for group, hosts in (("masters", cluster.masters), ("etcd", cluster.etcd)):
+        down = [host.name for host in hosts if host.name in silent]
+        not_named = [name for name in down if name not in named]
         # If no host answers, the fault is more likely on the way to them.
-        if others and staying:
-            even = "" if staying % 2 else " --allow-even"
-            return (
-                f"bring {', '.join(others)} back, or remove permanently lost hosts first: "
-                f"scaler {command} {' '.join(down)} --dead{even}"
-            )
+        if not_named and len(down) < len(hosts):
+            command = removal_command(group, down, len(hosts))
+            return f"bring {', '.join(not_named)} back, or remove permanently lost hosts first: {command}"
     return ""

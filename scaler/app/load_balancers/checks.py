@@ -6,8 +6,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses
+from scaler.app.new_hosts import choose
 from scaler.app.preflight import must_pass, system_findings
-from scaler.app.workers.add import choose
 from scaler.drivers import lb
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts import balancer_host

@@ -10,6 +10,7 @@ from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.model.endpoints import join_host_port
 from scaler.model.summaries import host_list
+from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.etcd.health import peer_url
@@ -18,12 +19,13 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from scaler.app.session import Session
-    from scaler.gateways.kube.journals import InventoryChange
+    from scaler.gateways.kube.journals import InventoryChange, StoredJournal
+    from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan
 
 # With more names, one list is faster than a request for each.
 _FEW = 20
-_NOUNS = {"workers": "node", "masters": "master", "etcd": "etcd", "loadbalancers": "loadbalancer"}
+_GROUPS = ("workers", "masters", "etcd", "loadbalancers")
 
 
 class OutdatedInventoryError(InputError):
@@ -38,18 +40,29 @@ class MissingChange(NamedTuple):
 
 
 def must_be_current(session: Session, plan: AnyPlan) -> None:
-    """Raise an error if the inventory lacks changes of hosts, unless ``plan`` writes just these hosts, or all."""
-    move = plan.endpoint if isinstance(plan, Plan) else None
-    if error := _endpoint_error(session, move.new if move else ""):
+    """Raise OutdatedInventoryError if the inventory lacks a change of another machine, unless ``plan`` repeats it."""
+    new_endpoint = plan.new_endpoint if isinstance(plan, Plan) else ""
+    if error := _endpoint_error(session, new_endpoint):
         raise error
     missing = missing_changes(session)
-    written = set(plan.hosts_of("adds-to-inventory", "removes-from-inventory"))
+    if not missing or _repairs_inventory(plan, set(missing)):
+        return
+    # An inventory that lacks the endpoint too gets the endpoint first.
+    if new_endpoint and _endpoint_error(session):
+        return
+    raise _hosts_error(session.cluster, missing)
+
+
+def _repairs_inventory(plan: AnyPlan, outdated: set[str]) -> bool:
+    """Return whether ``plan`` writes all ``outdated`` hosts into the inventory, or changes no other host."""
     # The hosts of a plan for a number of workers were chosen from the outdated inventory.
-    named = isinstance(plan, Plan) and plan.sizing is None
-    repairs = named and written and (written >= missing.keys() or {host.name for host in plan.hosts} <= missing.keys())
-    # An inventory that lacks the endpoint too gets that first.
-    if missing and not (repairs or (move and _endpoint_error(session))):
-        raise _error(session, missing)
+    if not isinstance(plan, Plan) or plan.sizing is not None:
+        return False
+    written = set(plan.hosts_of("adds-to-inventory", "removes-from-inventory"))
+    if not written:
+        return False
+    planned = {host.name for host in plan.hosts}
+    return outdated <= written or planned <= outdated
 
 
 @contextmanager
@@ -57,59 +70,57 @@ def explaining_refusals(session: Session) -> Iterator[None]:
     """Add to a refusal that the inventory lacks changes, which is the likely cause."""
     try:
         yield
-    except (InputError, PreflightError, GuardError) as e:
+    except OutdatedInventoryError:
+        raise
+    except (InputError, PreflightError, GuardError) as refusal:
+        # A failed search for the cause must not hide the refusal.
         with suppress(ScalerError):
-            if not isinstance(e, OutdatedInventoryError) and (cause := _cause(session)):
-                e.message, e.hint = (
-                    f"{cause.message}\n{e.message}",
-                    "; otherwise: ".join(filter(None, (cause.hint, e.hint))),
-                )
+            if cause := _find_outdated(session):
+                refusal.message = f"{cause.message}\n{refusal.message}"
+                refusal.hint = f"{cause.hint}; otherwise: {refusal.hint}" if refusal.hint else cause.hint
         raise
 
 
-def _cause(session: Session) -> OutdatedInventoryError | None:
+def _find_outdated(session: Session) -> OutdatedInventoryError | None:
+    """Return the error for an outdated endpoint, or else for outdated hosts; None if the inventory is current."""
     missing = missing_changes(session)
-    return _endpoint_error(session) or (_error(session, missing) if missing else None)
+    if error := _endpoint_error(session):
+        return error
+    return _hosts_error(session.cluster, missing) if missing else None
+
+
+def _shared_journals(session: Session) -> list[StoredJournal]:
+    """Return the journals that the cluster had when planning began, oldest first."""
+    return list(session.shared.stored.values()) if session.shared else []
 
 
 def _endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryError | None:
-    """Return the error if the inventory has a former endpoint, and the last one answers and is not ``planned``."""
-    stored = session.shared.stored.values() if session.shared else ()
-    moves = [(each.run, each.summary.endpoint) for each in stored if each.summary.endpoint]
-    present = session.cluster.settings.api_endpoint
-    if not any(move.old == present for _, move in moves):
+    """Return an error if a run has moved the cluster away from the inventory's API endpoint.
+
+    Returns None if the new endpoint does not answer, or if it is the ``planned`` endpoint of this command.
+    """
+    journals = _shared_journals(session)
+    moves = [(journal.run, journal.summary.endpoint) for journal in journals if journal.summary.endpoint]
+    listed = session.cluster.settings.api_endpoint
+    if not any(move.old == listed for _, move in moves):
         return None
-    run, last = moves[-1]
-    if last.new in {present, planned} or not _answers(session, last.new):
+    run, move = moves[-1]
+    if move.new in {listed, planned} or not _answers(session, move.new):
         return None
-    alone = last.installs_balancers and not last.is_vip
-    command = f"scaler set-endpoint --loadbalancers {','.join(last.balancers)}" if alone else last.command
+    command = move.command
+    if move.installs_balancers and not move.is_vip:
+        command = f"scaler set-endpoint --loadbalancers {','.join(move.balancers)}"
     return OutdatedInventoryError(
-        f"{session.cluster.directory} is out of date: run {run} changed api_endpoint from {last.old} to {last.new}",
+        f"{session.cluster.directory} is out of date: run {run} changed api_endpoint from {move.old} to {move.new}",
         hint=f"git pull; if the change was never pushed, repeat it here: {command}",
     )
 
 
 def _answers(session: Session, server: str) -> bool:
+    """Return whether the API answers at ``server``, which is HOST:PORT."""
     with suppress(ScalerError):
         return bool(session.kube.at(server).within(5).version())
     return False
-
-
-def _missing_balancers(session: Session) -> dict[str, MissingChange]:
-    """Return the last change of each load balancer that the inventory lacks, unless the host shows the opposite."""
-    cluster, last = session.cluster, dict[str, MissingChange]()
-    for each in session.shared.stored.values() if session.shared else ():
-        # A new endpoint, and a master that joins or leaves, can change the group too.
-        others = {name for change in each.summary.inventory for name in change.hosts}
-        last = {name: change for name, change in last.items() if name not in others and not each.summary.endpoint}
-        last |= {name: MissingChange(each.run, change) for change in each.summary.balancers for name in change.hosts}
-    known, listed = cluster.hosts(), {host.name for host in cluster.loadbalancers}
-
-    def serves(name: str) -> bool:
-        return name not in known or _answers(session, join_host_port(known[name].address, cluster.settings.api_port))
-
-    return {name: each for name, each in last.items() if (name in listed) != each.change.joins == serves(name)}
 
 
 def missing_changes(session: Session) -> dict[str, MissingChange]:
@@ -120,64 +131,142 @@ def missing_changes(session: Session) -> dict[str, MissingChange]:
     return _missing_balancers(session) | _missing_members(session)
 
 
+def _missing_balancers(session: Session) -> dict[str, MissingChange]:
+    """Return the last change of each load balancer that the inventory lacks, unless the host shows the opposite."""
+    cluster = session.cluster
+    hosts = cluster.hosts()
+    listed = {host.name for host in cluster.loadbalancers}
+    missing = {}
+    for name, record in _last_balancer_changes(session).items():
+        was_added = record.change.joins
+        is_listed = name in listed
+        if is_listed == was_added:
+            continue
+        # A host that the inventory lacks cannot be probed, and counts as serving.
+        serves = name not in hosts or _answers(session, join_host_port(hosts[name].address, cluster.settings.api_port))
+        if serves == was_added:
+            missing[name] = record
+    return missing
+
+
+def _last_balancer_changes(session: Session) -> dict[str, MissingChange]:
+    """Return the last recorded addition or removal of each load balancer, by the host's name."""
+    records: dict[str, MissingChange] = {}
+    for journal in _shared_journals(session):
+        # A new endpoint, and a master that joins or leaves, can change the group too; that outdates earlier records.
+        if journal.summary.endpoint:
+            records.clear()
+        for name in _by_host(journal.run, journal.summary.inventory):
+            records.pop(name, None)
+        records |= _by_host(journal.run, journal.summary.balancers)
+    return records
+
+
+def _by_host(run: str, changes: Collection[InventoryChange]) -> dict[str, MissingChange]:
+    """Return the ``changes`` of ``run`` by the names of their hosts."""
+    records = {}
+    for change in changes:
+        for name in change.hosts:
+            records[name] = MissingChange(run, change)
+    return records
+
+
 def _missing_members(session: Session) -> dict[str, MissingChange]:
-    last = {
-        name: MissingChange(each.run, change)
-        for each in (session.shared.stored.values() if session.shared else ())
-        for change in each.summary.inventory
-        for name in change.hosts
-    }
-    listed = {group: {host.name for host in getattr(session.cluster, group)} for group in _NOUNS}
-    differing = {name: each for name, each in last.items() if (name in listed[each.change.group]) != each.change.joins}
-    if not differing:
+    """Return the last change of each worker, master and etcd member that the cluster shows and the inventory lacks."""
+    records: dict[str, MissingChange] = {}
+    for journal in _shared_journals(session):
+        records |= _by_host(journal.run, journal.summary.inventory)
+    unwritten = _not_in_inventory(session.cluster, records)
+    if not unwritten:
         return {}
-    groups = {name: each.change.group for name, each in differing.items()}
-    members = {name for name, group in groups.items() if group == "etcd" or not _is_node(session, group)}
-    present = _nodes(session, groups.keys() - members) | _in_control_plane(session, {n: groups[n] for n in members})
-    return {name: each for name, each in differing.items() if (name in present) == each.change.joins}
+    group_by_host = {name: record.change.group for name, record in unwritten.items()}
+    present = _present_hosts(session, group_by_host)
+    missing = {}
+    for name, record in unwritten.items():
+        is_present = name in present
+        if is_present == record.change.joins:
+            missing[name] = record
+    return missing
 
 
-def _is_node(session: Session, group: str) -> bool:
-    return group == "workers" or session.cluster.settings.masters_are_nodes
+def _not_in_inventory(cluster: Cluster, records: Mapping[str, MissingChange]) -> dict[str, MissingChange]:
+    """Return the ``records`` of hosts that joined a group and are not listed in it, or left it and still are."""
+    names_by_group = {}
+    for group in _GROUPS:
+        names_by_group[group] = {host.name for host in getattr(cluster, group)}
+    unwritten = {}
+    for name, record in records.items():
+        is_listed = name in names_by_group[record.change.group]
+        if is_listed != record.change.joins:
+            unwritten[name] = record
+    return unwritten
 
 
-def _nodes(session: Session, names: Collection[str]) -> set[str]:
-    """Return those of ``names`` whose Node exists and has finished joining."""
+def _present_hosts(session: Session, group_by_host: Mapping[str, str]) -> set[str]:
+    """Return the hosts that serve in the cluster; each is found by its Node, its etcd member or its API server."""
+    cluster = session.cluster
+    nodes = set()
+    members = set()
+    api_servers = set()
+    for name, group in group_by_host.items():
+        if group == "workers" or (group != "etcd" and cluster.settings.masters_are_nodes):
+            nodes.add(name)
+        elif group == "etcd" or cluster.own_etcd:
+            members.add(name)
+        else:
+            api_servers.add(name)
+    return _joined_nodes(session, nodes) | _voting_members(session, members) | _serving_masters(session, api_servers)
+
+
+def _joined_nodes(session: Session, names: Collection[str]) -> set[str]:
+    """Return the hosts among ``names`` whose Node exists and has finished joining."""
     if not names:
         return set()
-    found = kube.nodes(session.kube, names) if len(names) <= _FEW else kube.node_metadata(session.kube)
-    return {node.name for node in found if node.name in names and RUN_ANNOTATION not in node.metadata.annotations}
+    nodes = kube.nodes(session.kube, names) if len(names) <= _FEW else kube.node_metadata(session.kube)
+    return {node.name for node in nodes if node.name in names and RUN_ANNOTATION not in node.metadata.annotations}
 
 
-def _in_control_plane(session: Session, groups: Mapping[str, str]) -> set[str]:
-    """Return the hosts that are voting members of etcd; with an external etcd, the masters that run an API server."""
-    cluster, found = session.cluster, set()
-    known = cluster.hosts()
-    members = {name for name, group in groups.items() if group == "etcd" or cluster.own_etcd}
-    for member in session.etcd.members() if members else ():
-        own = {name for name in members & known.keys() if peer_url(known[name]) in member.peer_urls}
-        found |= set() if member.learner else own | ({member.name} & members)
-    for name in (groups.keys() - members) & known.keys():
-        if _answers(session, cluster.settings.endpoint_for(known[name], master=True)):
-            found.add(name)
-    return found
+def _voting_members(session: Session, names: set[str]) -> set[str]:
+    """Return the hosts among ``names`` that have the name or the peer URL of a voting member of etcd."""
+    if not names:
+        return set()
+    hosts = [host for name, host in session.cluster.hosts().items() if name in names]
+    voting = set()
+    for member in session.etcd.members():
+        if not member.learner:
+            voting.add(member.name)
+            voting.update(host.name for host in hosts if peer_url(host) in member.peer_urls)
+    return voting & names
 
 
-def _error(session: Session, missing: Mapping[str, MissingChange]) -> OutdatedInventoryError:
-    cluster, hosts_of = session.cluster, dict[MissingChange, list[str]]()
-    for name, each in missing.items():
-        hosts_of.setdefault(each, []).append(name)
-    lines = [
-        f"run {run} {'added' if change.joins else 'removed'} {host_list(names)} {'to' if change.joins else 'from'} "
-        f"'{cluster.group_name(change.group)}'"
-        for (run, change), names in hosts_of.items()
-    ]
-    (_, change), names = next(iter(hosts_of.items()))
-    verb = f"{'add' if change.joins else 'remove'}-{_NOUNS[change.group]}"
-    repair = f"repeat it here: scaler {verb} {shlex.join(names)}{' --dead' * change.dead}"
-    if not cluster.hosts().keys() >= set(names):
-        repair = f"put {host_list(names)} under '{cluster.group_name(change.group)}' by hand"
-    return OutdatedInventoryError(
-        "\n".join([f"{cluster.hosts_file} is out of date:", *lines]),
-        hint=f"git pull; if the change was never pushed, {repair}",
-    )
+def _serving_masters(session: Session, names: Collection[str]) -> set[str]:
+    """Return the hosts among ``names`` that are in the inventory and run an API server."""
+    settings = session.cluster.settings
+    hosts = [host for name, host in session.cluster.hosts().items() if name in names]
+    return {host.name for host in hosts if _answers(session, settings.endpoint_for(host, master=True))}
+
+
+def _hosts_error(cluster: Cluster, missing: Mapping[str, MissingChange]) -> OutdatedInventoryError:
+    """Return the error that lists the ``missing`` changes, and says how to repeat the first one."""
+    hosts_by_record: dict[MissingChange, list[str]] = {}
+    for name, record in missing.items():
+        hosts_by_record.setdefault(record, []).append(name)
+    lines = [f"{cluster.hosts_file} is out of date:"]
+    for record, names in hosts_by_record.items():
+        group = cluster.group_name(record.change.group)
+        if record.change.joins:
+            lines.append(f"run {record.run} added {host_list(names)} to '{group}'")
+        else:
+            lines.append(f"run {record.run} removed {host_list(names)} from '{group}'")
+    first = next(iter(hosts_by_record))
+    advice = _repair_advice(cluster, first.change, hosts_by_record[first])
+    return OutdatedInventoryError("\n".join(lines), hint=f"git pull; if the change was never pushed, {advice}")
+
+
+def _repair_advice(cluster: Cluster, change: InventoryChange, names: list[str]) -> str:
+    """Return how the operator gets ``change`` of the hosts ``names`` into this inventory."""
+    if not set(names).issubset(cluster.hosts()):
+        return f"put {host_list(names)} under '{cluster.group_name(change.group)}' by hand"
+    commands = ADD_COMMANDS if change.joins else REMOVE_COMMANDS
+    dead = " --dead" if change.dead else ""
+    return f"repeat it here: scaler {commands[change.group]} {shlex.join(names)}{dead}"

@@ -4,35 +4,51 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from pathlib import Path
-from typing import TYPE_CHECKING
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.inventory import fenced, variable_edits
+from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import endpoint
 from scaler.gateways.local.git import WorkTree
 from scaler.gateways.local.process import ProcessError
-from scaler.install.reference import stored
 from scaler.model.summaries import host_list, shown
 from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Sequence
+    from pathlib import Path
 
     from scaler.engine.events import Event
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import Plan
 
 
-def _endpoint_files(cluster: Cluster, planned: Iterable[str]) -> Iterator[Path]:
-    """Yield the files without credentials that this move of the endpoint, or an interrupted one, changes."""
-    with suppress(InputError):
-        yield from endpoint.files_with_variable(cluster)
-    model = cluster.settings.worker_model
-    # All other files of the model that name the endpoint are kubeconfigs.
-    yield from [model / stored.INDEX] if model else []
-    kubeconfigs = [path.resolve() for path in (cluster.settings.admin_kubeconfig, model) if path]
-    yield from (path for path in map(Path, planned) if not any(map(path.resolve().is_relative_to, kubeconfigs)))
+class InventoryEdits(NamedTuple):
+    """The ``files`` that one kind of change edits beside the lists of hosts, and the ``subject`` of its commit."""
+
+    files: Sequence[Path] = ()
+    subject: str = ""
+
+
+def _declared_edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
+    """Return the edits that the catalog names for the change of ``plan``; most changes have none."""
+    if plan.kind.inventory_edits is None:
+        return InventoryEdits()
+    list_edits = resolve_name(f"scaler.{plan.kind.inventory_edits}")
+    edits: InventoryEdits = list_edits(cluster, plan)
+    return edits
+
+
+def _common_files(cluster: Cluster, plan: Plan) -> list[Path]:
+    """Return the files that list hosts, and the files with api_endpoint if ``plan`` may change that."""
+    files = [cluster.hosts_file, fenced.path_of(cluster)]
+    if cluster.settings.installer_inventory:
+        files.append(cluster.settings.installer_inventory)
+    if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):
+        with suppress(InputError):
+            files += endpoint.files_with_variable(cluster)
+    return files
 
 
 class Committer:
@@ -42,20 +58,17 @@ class Committer:
     """
 
     def __init__(self, cluster: Cluster, plan: Plan) -> None:
-        self._cluster, self._plan = cluster, plan
+        self._cluster = cluster
+        self._plan = plan
         self._tree = WorkTree(cluster.hosts_file.resolve())
-        files = [cluster.hosts_file, fenced.path_of(cluster), *filter(None, [cluster.settings.installer_inventory])]
-        if plan.rolls_back or any(move.setting == "api_endpoint" for move in plan.endpoint_moves):
-            with suppress(InputError):
-                files += endpoint.files_with_variable(cluster)
-        if plan.endpoint:
-            files += _endpoint_files(cluster, plan.endpoint.local_files)
-        if plan.upgrade:
-            files += [*variable_edits.files_with_versions(cluster), cluster.settings.binaries_manifest]
+        self._edits = _declared_edits(cluster, plan)
+        paths = [*_common_files(cluster, plan), *self._edits.files]
         # scaler edits no inventory that is a directory.
-        self._files = self._tree.tracked(dict.fromkeys(file.resolve() for file in files if file.is_file()))
+        distinct_files = dict.fromkeys(path.resolve() for path in paths if path.is_file())
+        self._files = self._tree.tracked(distinct_files)
         self._run = ""
-        self._changes: dict[str, list[str]] = {}
+        # The keys are phrases of the commit's subject, such as "add {hosts} to workers".
+        self._hosts_by_phrase: dict[str, list[str]] = {}
 
     def warnings(self) -> list[str]:
         """Return a warning for each file with changes from before the run."""
@@ -64,27 +77,41 @@ class Committer:
     def on_event(self, event: Event) -> None:
         """Record the hosts whose groups were written."""
         self._run = event.run
-        adds = has_tag(event.step, "adds-to-inventory")
-        if event.kind == "step-done" and event.hosts and (adds or has_tag(event.step, "removes-from-inventory")):
-            words = f"add {{}} to {self._plan.adds_to}" if adds else f"remove {{}} from {self._plan.removes_from}"
-            self._changes.setdefault(words, []).extend(event.hosts)
+        if event.kind != "step-done" or not event.hosts:
+            return
+        if has_tag(event.step, "adds-to-inventory"):
+            phrase = "add {hosts} to " + self._plan.adds_to
+        elif has_tag(event.step, "removes-from-inventory"):
+            phrase = "remove {hosts} from " + self._plan.removes_from
+        else:
+            return
+        self._hosts_by_phrase.setdefault(phrase, []).extend(event.hosts)
 
     def commit(self) -> str:
         """Commit the files if they have changed, and return the ID of the commit; empty if there is none."""
-        changes = ", ".join(words.format(shown(host_list(names))) for words, names in self._changes.items())
-        if (move := self._plan.endpoint) and not self._plan.rolls_back:
-            changes = f"set the API endpoint to {move.new}"
-        if self._plan.upgrade:
-            changes = f"update the versions for Kubernetes {self._plan.upgrade.versions['kubernetes']}"
-        subject = f"{self._cluster.name}: {changes or 'update the inventory'}"
+        subject = f"{self._cluster.name}: {self._describe_changes()}"
         message = f"{subject}\n\nScaler-Run: {self._run}\n" if self._run else subject
         try:
             changed = self._tree.changed(self._files)
             return self._tree.commit(changed, message, fallback_email="scaler@localhost") if changed else ""
         except ProcessError as e:
-            output = (e.completed.err.strip() or e.completed.out.strip()) if e.completed else ""
-            by_hand = shlex.join(["git", "-C", str(self._tree.root), "commit", "-m", subject, *map(str, self._files)])
-            raise ScalerError(
-                f"the inventory was changed, but not committed: {output or e.message}",
-                hint=f"correct that, then commit it: {by_hand}",
-            ) from e
+            raise self._commit_error(e, subject) from e
+
+    def _describe_changes(self) -> str:
+        """Return the run's changes for the commit's subject, such as "add n1, n2 to workers"."""
+        if self._edits.subject:
+            return self._edits.subject
+        phrases = []
+        for phrase, names in self._hosts_by_phrase.items():
+            phrases.append(phrase.format(hosts=shown(host_list(names))))
+        return ", ".join(phrases) or "update the inventory"
+
+    def _commit_error(self, failure: ProcessError, subject: str) -> ScalerError:
+        """Return the error for a ``failure`` of git, with the command that commits by hand."""
+        reason = failure.message
+        if failure.completed:
+            reason = failure.completed.err.strip() or failure.completed.out.strip() or reason
+        by_hand = shlex.join(["git", "-C", str(self._tree.root), "commit", "-m", subject, *map(str, self._files)])
+        return ScalerError(
+            f"the inventory was changed, but not committed: {reason}", hint=f"correct that, then commit it: {by_hand}"
+        )

@@ -69,7 +69,7 @@ def collect(session: Session) -> Status:
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, cluster.settings.api_server_port)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
-    work["returned"] = partial(status_hosts.returned_hosts, session, fenced.read(cluster))
+    work["returned"] = partial(status_hosts.returned_hosts, session, fenced.read_lost(cluster))
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:

@@ -110,11 +110,11 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, snapshot: H
 
 def returned_hosts(session: Session, fenced: Mapping[str, str]) -> tuple[ReturnedHost, ...]:
     """Return the ``fenced`` hosts that run a control plane, as the first member that answers sees them."""
-    cluster = session.cluster
-    addresses = [at for at in fenced if all(host.address != at for host in cluster.control_plane.values())]
-    for host in cluster.etcd if addresses else ():
+    if not fenced:
+        return ()
+    for host in session.cluster.etcd:
         with suppress(ScalerError):
-            found = etcd_data.running_at(session.ssh, host, addresses)
+            found = etcd_data.running_at(session.ssh, host, list(fenced))
             return tuple(ReturnedHost(name=fenced[at], address=at, components=found[at]) for at in found)
     return ()
 

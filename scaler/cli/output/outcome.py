@@ -7,15 +7,16 @@ from typing import TYPE_CHECKING, Any
 from rich.box import SIMPLE
 from rich.table import Table as RichTable
 
-from scaler.cli.output import certs_view
+from scaler.app.change_view import view_of
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.history import abandon_hint
 from scaler.errors import PartialError, ScalerError, StepError
-from scaler.maintenance.restore import view as restore_view
 from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown
 from scaler.plan.membership import MembershipTable
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
     from scaler.engine.run import Outcome
     from scaler.plan.plan import Plan
     from scaler.plan.standby import Sizing
@@ -24,79 +25,110 @@ if TYPE_CHECKING:
 def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[str, Any]:
     """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
     succeeded = outcome.succeeded if outcome else ()
-    return {
+    failed = outcome.failed if outcome else {}
+    seconds = outcome.seconds if outcome else {}
+    result = {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,
-        "added": [name for name in succeeded if plan.adds_to and (not plan.removes_from or name in plan.joins)],
-        "removed": [name for name in succeeded if plan.removes_from and name not in plan.joins],
+        "added": [name for name in succeeded if plan.adds_to and not plan.removes_all(name)],
+        "removed": [name for name in succeeded if plan.removes_all(name)],
         "present": list(plan.present),
-        "failed": {**refused, **(outcome.failed if outcome else {})},
+        "failed": {**refused, **failed},
         "left": outcome.left if outcome else {},
-        "seconds": {name: round(value, 3) for name, value in outcome.seconds.items()} if outcome else {},
+        "seconds": {step: round(duration, 3) for step, duration in seconds.items()},
         "measures": outcome.measures if outcome else {},
         "later": outcome.later if outcome else {},
         "warnings": list(outcome.warnings) if outcome else [],
-        "changed": bool(outcome and outcome.succeeded),
+        "changed": bool(succeeded),
         "repaired": [name for name in succeeded if name in plan.present],
-        **(certs_view.renewal_data(plan.renewal, outcome) if plan.renewal else {}),
-        **({plan.result: list(succeeded)} if plan.result else {}),
-        **({"added": [name for name in succeeded if name in plan.restore.rebuilt]} if plan.restore else {}),
     }
+    if plan.result:
+        # A key such as "rebooted".
+        result[plan.result] = list(succeeded)
+    return result | view_of(plan).result_data(outcome)
 
 
 def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | None:
-    """Return the error that a run ends with; None if every host succeeded."""
-    failed = {**refused, **(outcome.failed if outcome else {})}
+    """Return the error that a command ends with; None if no host failed in the run or was ``refused`` before it."""
+    failed = {**refused, **outcome.failed} if outcome else refused
     if not failed:
         return None
-    left = outcome.left if outcome else {}
-    reasons = [(name, f"{name}: {reason.removeprefix(f'{name}: ')}") for name, reason in failed.items()]
-    reasons += [(name, f"{name}: left as it is: {reason}") for name, reason in left.items()]
-    succeeded, waiting = (outcome.succeeded, outcome.waiting) if outcome else ((), ())
-    reasons += [(name, f"{name}: skipped: the run stopped earlier") for name in waiting]
-    count = len(succeeded) + len(failed) + len(waiting)
-    again = "fix the cause, then run the same command again: it finishes what is missing"
-    again += f"; {abandon_hint(outcome.run)}" if outcome and left else ""
+    succeeded = len(outcome.succeeded) if outcome else 0
+    skipped = len(outcome.waiting) if outcome else 0
+    summary = f"{succeeded} of {succeeded + len(failed) + skipped} hosts succeeded\n"
+    reasons = _failure_reasons(failed, outcome)
     # A journal does not have the hosts that were refused.
-    lines = (
-        by_host(reasons, f"for each host: scaler runs show {outcome.run}")
-        if outcome and not refused
-        else by_host(reasons)
-    )
-    kind = PartialError if succeeded else StepError
-    return kind(f"{len(succeeded)} of {count} hosts succeeded\n" + lines, hint=again)
+    if outcome and not refused:
+        details = by_host(reasons, f"for each host: scaler runs show {outcome.run}")
+    else:
+        details = by_host(reasons)
+    hint = "fix the cause, then run the same command again: it finishes what is missing"
+    if outcome and outcome.left:
+        hint += f"; {abandon_hint(outcome.run)}"
+    error_class = PartialError if succeeded else StepError
+    return error_class(summary + details, hint=hint)
+
+
+def _failure_reasons(failed: Mapping[str, str], outcome: Outcome | None) -> Iterator[tuple[str, str]]:
+    """Yield the name and a message for each host that failed, was not rolled back, or was skipped."""
+    for name, reason in failed.items():
+        prefix = f"{name}: "
+        yield name, prefix + reason.removeprefix(prefix)
+    if outcome:
+        for name, reason in outcome.left.items():
+            yield name, f"{name}: left as it is: {reason}"
+        for name in outcome.waiting:
+            yield name, f"{name}: skipped: the run stopped earlier"
 
 
 def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
-    """Print the hosts that succeeded, control-plane membership, warnings, and what is left for later."""
+    """Print the hosts that succeeded, the notes of the steps, warnings, and the work that is left for later."""
     if outcome is None:
         return
     if outcome.succeeded:
-        hosts, seconds = shown(host_list(outcome.succeeded), verbose=verbose), sum(outcome.seconds.values())
+        hosts = shown(host_list(outcome.succeeded), verbose=verbose)
+        seconds = sum(outcome.seconds.values())
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
-    if (two_voters := outcome.measures.get("two_voters_seconds")) is not None:
-        out().print(f"etcd had two voting members, and tolerated no failure, for {two_voters:.1f} s")
-    for note in restore_view.result_notes(outcome.measures):
-        paragraph(out(), f"note: {note}", "")
-    if snapshot := outcome.measures.get("snapshot"):
-        paragraph(out(), f"note: this run's snapshot of etcd is {snapshot}", "")
-    if "sets" in outcome.measures:
-        _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
-    if left := outcome.measures.get("left_on_hosts"):
-        kept = by_host((name, f"note: {name} keeps {'; '.join(what)}") for name, what in left.items())
-        paragraph(out(), shown(kept, verbose=verbose), "")
-    warnings = by_named_host((f"warning: {each}" for each in outcome.warnings), {*outcome.succeeded, *outcome.failed})
-    # What is left for later is not folded: each line has work for the operator, and no later command shows it.
-    later = [f"later: {name}: {why}" for name, why in outcome.later.items()]
-    for line in filter(None, [shown(warnings, verbose=verbose), *later]):
-        paragraph(out(), line, "yellow")
+    _show_measures(outcome.measures, verbose=verbose)
+    if outcome.warnings:
+        warnings = [f"warning: {warning}" for warning in outcome.warnings]
+        folded = by_named_host(warnings, {*outcome.succeeded, *outcome.failed})
+        paragraph(out(), shown(folded, verbose=verbose), "yellow")
+    # These lines are not folded: each has work for the operator, and no later command shows it.
+    for name, advice in outcome.later.items():
+        paragraph(out(), f"later: {name}: {advice}", "yellow")
+
+
+def _show_measures(measures: Mapping[str, Any], *, verbose: bool) -> None:
+    """Print the values that the steps of a run have recorded for the operator."""
+    seconds = measures.get("two_voters_seconds")
+    if seconds is not None:
+        out().print(f"etcd had two voting members, and tolerated no failure, for {seconds:.1f} s")
+    for note in _notes(measures):
+        paragraph(out(), f"note: {note}")
+    if "sets" in measures:
+        _show_membership(MembershipTable.model_validate(measures["sets"]))
+    if leftovers := measures.get("left_on_hosts"):
+        notes = [(name, f"note: {name} keeps {'; '.join(items)}") for name, items in leftovers.items()]
+        paragraph(out(), shown(by_host(notes), verbose=verbose))
+
+
+def _notes(measures: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the Nodes that a run has repaired, and the copies of etcd's data that it has kept."""
+    for name, repairs in sorted(measures.get("node_repairs", {}).items()):
+        yield f"{name}: {'; '.join(repairs)}"
+    for name, paths in sorted(measures.get("old_data", {}).items()):
+        yield f"{name} keeps etcd's old data, with all Secrets, until you delete {' and '.join(paths)}"
+    if snapshot := measures.get("snapshot"):
+        yield f"this run's snapshot of etcd is {snapshot}"
 
 
 def _show_membership(table: MembershipTable) -> None:
     """Print control-plane membership; in a healthy cluster, all rows of the same kind are equal."""
     grid = RichTable("membership", *table.hosts, box=SIMPLE, pad_edge=False)
     for row in table.rows:
-        grid.add_row(row.title, *("✓" if host in row.hosts else "" for host in table.hosts))
+        marks = ["✓" if host in row.hosts else "" for host in table.hosts]
+        grid.add_row(row.title, *marks)
     grid.add_row("etcd learners", str(table.learners))
     out().print(grid)
 
@@ -132,22 +164,21 @@ def with_shortfall(failure: ScalerError | None, sizing: Sizing | None, outcome: 
     if sizing is None or not sizing.short or outcome is None or not outcome.succeeded:
         return failure
     if sizing.wanted < sizing.before:
-        left = sizing.before - len(outcome.succeeded)
-        size = f"{sizing.display_name} has {left} workers, {sizing.wanted} were requested"
-        return PartialError(
-            as_lines([size, *sizing.staying, *([failure.message] if failure else [])]),
-            hint="run the same command again once the nodes that stay can be drained",
-        )
-    lines = [
-        f"{sizing.display_name} has {sizing.before + len(outcome.succeeded)} of the {sizing.wanted} requested workers"
-    ]
-    lines += [by_host((name, f"{name}: passed over: {why}") for name, why in sizing.passed_over.items())]
-    lines += [failure.message] if failure else []
-    return PartialError(as_lines(lines), hint="put more hosts on standby, then run the same command again")
+        size = sizing.before - len(outcome.succeeded)
+        lines = [f"{sizing.display_name} has {size} workers, {sizing.wanted} were requested", *sizing.staying]
+        hint = "run the same command again once the nodes that stay can be drained"
+    else:
+        size = sizing.before + len(outcome.succeeded)
+        passed_over = by_host((name, f"{name}: passed over: {why}") for name, why in sizing.passed_over.items())
+        lines = [f"{sizing.display_name} has {size} of the {sizing.wanted} requested workers", passed_over]
+        hint = "put more hosts on standby, then run the same command again"
+    if failure:
+        lines.append(failure.message)
+    return PartialError(as_lines(lines), hint=hint)
 
 
 def show_sizing(plan: Plan, outcome: Outcome | None, *, verbose: bool = False) -> None:
-    """Print what was done."""
+    """Print the outcome of a run that sets the number of workers, or that the number is reached already."""
     if plan.empty and plan.sizing:
         out().print(f"{plan.sizing.display_name} has {plan.sizing.before} workers already: nothing to do")
     show(outcome, verbose=verbose)

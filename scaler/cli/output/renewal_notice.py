@@ -18,20 +18,23 @@ if TYPE_CHECKING:
 
 
 def first_end(cluster: Cluster, outcome: Outcome | None) -> datetime | None:
-    """Return the first end that is known without contacting a host; None if no node was added, or a job renews."""
-    if not (outcome and outcome.succeeded and CERTIFICATES_END in outcome.measures) or _has_job(cluster):
+    """Return the earliest expiry of a certificate that is known without contacting a host.
+
+    Returns None if the run added no node, or if a job renews the certificates.
+    """
+    if outcome is None or not outcome.succeeded or CERTIFICATES_END not in outcome.measures:
         return None
-    admin = bundles.certificates(kubeconfig.client_certificate(cluster.settings.admin_kubeconfig))
-    return min(
-        [
-            datetime.fromtimestamp(outcome.measures[CERTIFICATES_END], UTC),
-            *(each.not_valid_after_utc for each in admin),
-            *(each.ends for each in last_seen.read(cluster) if each.host not in outcome.succeeded),
-        ]
-    )
+    if _has_renewal_job(cluster):
+        return None
+    new_nodes_end = datetime.fromtimestamp(outcome.measures[CERTIFICATES_END], UTC)
+    admin_pem = kubeconfig.client_certificate(cluster.settings.admin_kubeconfig)
+    admin_ends = [certificate.not_valid_after_utc for certificate in bundles.certificates(admin_pem)]
+    old_worker_ends = [entry.ends for entry in last_seen.read(cluster) if entry.host not in outcome.succeeded]
+    return min([new_nodes_end, *admin_ends, *old_worker_ends])
 
 
-def _has_job(cluster: Cluster) -> bool:
+def _has_renewal_job(cluster: Cluster) -> bool:
+    """Return whether a job of the cluster renews its certificates."""
     if not any(cluster.directory.glob("jobs.y*ml")):
         return False
     # Only a cluster with jobs pays for loading them.
@@ -41,7 +44,7 @@ def _has_job(cluster: Cluster) -> bool:
 
 
 def show(cluster: Cluster, end: datetime) -> None:
-    """Print the notice."""
+    """Print that a certificate expires at ``end``, and how to renew it."""
     note = (
         f"note: no job renews certificates, and the earliest known one expires on {end:%Y-%m-%d}. Add a job with "
         f"the action {{do: certs, renew: true}} to {cluster.directory / 'jobs.yaml'}, or run before then: "

@@ -21,7 +21,7 @@ from scaler.gateways.kube import ForbiddenError, InvalidError, journals
 from scaler.gateways.kube.journals import InventoryChange, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
 from scaler.plan.catalog.steps import Tag, has_tag
-from scaler.plan.endpoint_change import EndpointChange
+from scaler.plan.endpoint_change import EndpointChange, summarize_move
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -39,12 +39,12 @@ _REQUEST_SECONDS = 3
 _PAUSE_SECONDS = 30
 _LAST_ATTEMPTS = 3
 # etcd keeps each version of a Secret for minutes, and a rollback of many hosts has thousands of quick steps.
-_LARGE_BYTES, _LARGE_SECONDS = 1 << 18, 5
+_LARGE_BYTES = 1 << 18
+_LARGE_SECONDS = 5
 # All annotations of an object may have 256 kB.
 _NAMED_HOSTS = 500
 # The other events are followed by one of these at once.
 _UPLOADED = {"run-started", "step-intent", "step-fact", "undo-intent"}
-_OF_MOVE = {"old", "new", "is_vip", "balancers", "installs_balancers", "on_masters"}
 _REFUSALS = (ForbiddenError, InvalidError)
 
 
@@ -57,43 +57,57 @@ class _SharedForm:
         self.content = bytearray()
 
     def update(self, events: Sequence[Event]) -> None:
-        """Add those of all ``events`` that are new."""
+        """Append the new events; ``events`` is the whole journal so far."""
         for event in events[len(self.events) :]:
             self.content += self._filter.line(event)
             self.events.append(event)
 
     def write(self, kube: Kube, order: datetime, version: str, *, needed: bool) -> StoredJournal:
-        """Store the journal in place of its ``version``."""
-        changes = list(self._inventory())
+        """Store the journal and its summary in the cluster, in place of the Secret with the resource ``version``."""
+        changes = list(self._inventory_changes())
         summary = JournalSummary(
             order=order,
             events=len(self.events),
             ended=self.events[-1].kind == "run-ended",
-            inventory=tuple(each for each in changes if each.group != "loadbalancers"),
-            balancers=tuple(each for each in changes if each.group == "loadbalancers"),
+            inventory=tuple(change for change in changes if change.group != "loadbalancers"),
+            balancers=tuple(change for change in changes if change.group == "loadbalancers"),
             endpoint=self._finished_move(),
         )
-        return journals.write(kube, StoredJournal(self.events[0].run, version, needed, summary), bytes(self.content))
+        journal = StoredJournal(self.events[0].run, version, needed, summary)
+        return journals.write(kube, journal, bytes(self.content))
 
-    def _completed(self, tag: Tag) -> list[str]:
-        return [name for e in self.events if e.kind == "step-done" and has_tag(e.step, tag) for name in e.hosts]
+    def _hosts_that_completed(self, tag: Tag) -> list[str]:
+        """Return the names of the hosts on which a step with ``tag`` is done."""
+        names: list[str] = []
+        for event in self.events:
+            if event.kind == "step-done" and has_tag(event.step, tag):
+                names += event.hosts
+        return names
 
     def _finished_move(self) -> EndpointChange | None:
+        """Return the run's move to another API endpoint, once its last step is done; None for other runs."""
         plan = self.events[0].data
-        move = plan.get("endpoint")
-        if not move or move["old"] == move["new"] or plan.get("rolls_back"):
+        move = summarize_move(plan)
+        if move is None:
             return None
-        finished = any(e.kind == "step-done" and e.step == plan["steps"][-1]["step"] for e in self.events)
-        return EndpointChange.model_validate({key: move[key] for key in _OF_MOVE & move.keys()}) if finished else None
+        done = {event.step for event in self.events if event.kind == "step-done"}
+        return move if done and plan["steps"][-1]["step"] in done else None
 
-    def _inventory(self) -> Iterator[InventoryChange]:
-        plan, joined = self.events[0].data, self._completed("adds-to-inventory")
-        lost = set(plan.get("dead", ()))
-        for dead in (False, True):
-            if left := [name for name in self._completed("removes-from-inventory") if (name in lost) is dead]:
-                yield InventoryChange(group=plan["leaves"], joins=False, dead=dead, hosts=tuple(left[:_NAMED_HOSTS]))
-        if joined:
-            yield InventoryChange(group=plan["makes"], joins=True, hosts=tuple(joined[:_NAMED_HOSTS]))
+    def _inventory_changes(self) -> Iterator[InventoryChange]:
+        """Yield the removals and additions of hosts that the run has written into its inventory so far."""
+        # In the plan's JSON, "leaves" and "makes" are the groups that hosts leave and join.
+        plan = self.events[0].data
+        dead = set(plan.get("dead", ()))
+        removed = self._hosts_that_completed("removes-from-inventory")
+        running = tuple(name for name in removed if name not in dead)
+        lost = tuple(name for name in removed if name in dead)
+        added = tuple(self._hosts_that_completed("adds-to-inventory"))
+        if running:
+            yield InventoryChange(group=plan["leaves"], joins=False, dead=False, hosts=running[:_NAMED_HOSTS])
+        if lost:
+            yield InventoryChange(group=plan["leaves"], joins=False, dead=True, hosts=lost[:_NAMED_HOSTS])
+        if added:
+            yield InventoryChange(group=plan["makes"], joins=True, hosts=added[:_NAMED_HOSTS])
 
 
 class Uploader:
@@ -104,11 +118,16 @@ class Uploader:
     """
 
     def __init__(self, cluster: str, context: RunContext, journal: Journal, shared: SharedJournals | None) -> None:
-        self._cluster, self._context, self._journal, self._shared = cluster, context, journal, shared
-        self._kube, self._clock = context.kube.within(_REQUEST_SECONDS), context.clock
+        self._cluster = cluster
+        self._context = context
+        self._journal = journal
+        self._shared = shared
+        self._kube = context.kube.within(_REQUEST_SECONDS)
+        self._clock = context.clock
         self._stored = dict(shared.stored) if shared else {}
         self._form = _SharedForm()
-        self._version, self._order = "", context.clock.now()
+        self._version = ""
+        self._order = context.clock.now()
         self._error: ScalerError | None = None
         self._tried_at = -math.inf
         self.seconds = shared.seconds if shared else 0.0
@@ -125,7 +144,8 @@ class Uploader:
 
     def on_event(self, event: Event) -> None:
         """Upload the journal if ``event`` comes before a change, or ends the run."""
-        if not (self._shared and self._shared.forbidden) and self._journal.recorded:
+        is_forbidden = self._shared is not None and self._shared.forbidden
+        if not is_forbidden and self._journal.recorded:
             began = self._clock.monotonic()
             self._share(event)
             self.seconds += self._clock.monotonic() - began
@@ -134,17 +154,21 @@ class Uploader:
             self._context.fence()
 
     def _share(self, event: Event) -> None:
+        """Upload the journal at the start and the end of the run, and in between whenever that is due."""
         if event.kind == "run-started":
             self._start(event)
         elif event.kind == "run-ended":
             self._end(event)
         elif event.kind == "step-done" and has_tag(event.step, "awaits-first-api"):
             self._has_api = True
-        elif self._is_due(event) and not self._upload() and event.kind in {"step-intent", "undo-intent"}:
-            # The Lease was checked before the time that the request took.
-            self._context.fence()
+        elif self._is_due(event):
+            uploaded = self._upload()
+            if not uploaded and event.kind in {"step-intent", "undo-intent"}:
+                # The failed request took time, so check again that this run still holds the Lease.
+                self._context.fence()
 
     def _is_due(self, event: Event) -> bool:
+        """Return whether to upload at ``event``; uploads are rarer after a failure, and in a large rollback."""
         waited = self._clock.monotonic() - self._tried_at
         if self._error and (self._context.plan.without_api or event.kind not in _UPLOADED):
             return waited >= scaled(_PAUSE_SECONDS)
@@ -166,15 +190,21 @@ class Uploader:
         except ScalerError as e:
             self._error = e
         else:
-            self._error, self._version, self._stored[stored.run] = None, stored.version, stored
+            self._error = None
+            self._version = stored.version
+            self._stored[stored.run] = stored
         self._tried_at = self._clock.monotonic()
         return self._error is None
 
     def _start(self, first: Event) -> None:
+        """Place this run after all known runs, upload its ``first`` event, and record both in the local index."""
         entries = index.read(self._cluster)
-        orders = [each.summary.order for each in self._stored.values()] + [each.order for each in entries.values()]
+        orders = [journal.summary.order for journal in self._stored.values()]
+        orders += [entry.order for entry in entries.values()]
         # The Lease has let this run start after all others, even if the clocks disagree.
-        self._order = max([first.at, *(order + timedelta(microseconds=1) for order in orders)])
+        self._order = first.at
+        if orders:
+            self._order = max(first.at, max(orders) + timedelta(microseconds=1))
         uploaded = self._upload()
         if uploaded:
             with suppress(ScalerError):
@@ -187,38 +217,50 @@ class Uploader:
         """Upload what the cluster lacks of this machine's earlier runs: after an outage, or of an older release."""
         if self._shared is None or self._shared.error:
             return
-        named = {first.data.get("resumes", ""), first.data.get("rolls_back", "")} - {""}
-        needed = {name for name, each in self._shared.stored.items() if each.needed}
-        needed |= named.union(*(first.continues or {}).values())
-        unsent = {name for name in sorted(entries)[-KEPT:] if entries[name].unsent}
-        local = history.runs(self._cluster) if needed or unsent else []
-        wanted = prune.related_to(needed, local) | unsent
-        for run in local:
-            stored = self._stored.get(run.name)
-            behind = stored is None or stored.summary.events < run.count
-            if run.name in wanted and behind and not (run.is_copy or run.running or run.problem or run.settled):
-                form = _SharedForm()
-                form.update(run.events)
-                version = stored.version if stored else ""
-                self._stored[run.name] = form.write(self._kube, run.order[0], version, needed=True)
+        needed = {name for name, journal in self._shared.stored.items() if journal.needed}
+        needed |= _continued_runs(first)
+        newest = sorted(entries)[-KEPT:]
+        unsent = {name for name in newest if entries[name].unsent}
+        if not needed and not unsent:
+            return
+        local_runs = history.runs(self._cluster)
+        wanted = prune.related_to(needed, local_runs) | unsent
+        for run in local_runs:
+            if run.name in wanted:
+                self._upload_if_behind(run)
+
+    def _upload_if_behind(self, run: Run) -> None:
+        """Upload the journal of an earlier ``run`` of this machine, if the cluster lacks some of its events."""
+        if run.is_copy or run.running or run.problem or run.settled:
+            return
+        stored = self._stored.get(run.name)
+        if stored and stored.summary.events >= run.count:
+            return
+        form = _SharedForm()
+        form.update(run.events)
+        version = stored.version if stored else ""
+        self._stored[run.name] = form.write(self._kube, run.order[0], version, needed=True)
 
     def _end(self, last: Event) -> None:
-        needed = self._still_needed(last)
+        """Upload the journal with its ``last`` event, then delete the old journals that no run needs."""
+        needed_runs = self._still_needed(last)
+        succeeded = last.data.get("status") == "done"
+        # Without knowledge of all runs, only a run that succeeded counts as finished.
+        finished = succeeded if needed_runs is None else last.run not in needed_runs
         attempts = 1 if self._context.plan.without_api else _LAST_ATTEMPTS
-        finished = last.run not in needed if needed is not None else last.data.get("status") == "done"
         with suppress(ScalerError):
             if self._upload(needed=not finished, attempts=attempts):
-                if needed is not None:
-                    self._delete_old(needed)
+                if needed_runs is not None:
+                    self._delete_old(needed_runs)
             elif self._version and finished and isinstance(self._error, _REFUSALS):
-                # Otherwise the run would stay unfinished for all other machines.
+                # The API refuses the update, and its earlier version would stay unfinished for all other machines.
                 journals.delete(self._kube, last.run)
 
     def _still_needed(self, last: Event) -> set[str] | None:
         """Return the runs that are needed after this one; None if this machine may not know all runs."""
         if self._shared is None or self._shared.error:
             return None
-        others = [each for each in self._stored.values() if each.needed and each.run != last.run]
+        others = [journal for journal in self._stored.values() if journal.needed and journal.run != last.run]
         if not others and last.data.get("status") == "done":
             return set()
         try:
@@ -230,18 +272,28 @@ class Uploader:
 
     def _delete_old(self, needed: set[str]) -> None:
         """Mark the runs that this one has finished, and delete the finished ones beyond the newest, oldest first."""
-        ordered = sorted(self._stored.values(), key=lambda each: (each.summary.order, each.run))
-        for place, each in enumerate(ordered):
-            if each.needed and each.run in needed:
+        ordered = sorted(self._stored.values(), key=lambda journal: (journal.summary.order, journal.run))
+        for place, journal in enumerate(ordered):
+            if journal.needed and journal.run in needed:
                 continue
             if place < len(ordered) - KEPT:
-                journals.delete(self._kube, each.run)
-            elif each.needed:
-                journals.mark_unneeded(self._kube, each.run)
+                journals.delete(self._kube, journal.run)
+            elif journal.needed:
+                journals.mark_unneeded(self._kube, journal.run)
+
+
+def _continued_runs(first: Event) -> set[str]:
+    """Return the names of the runs that a run resumes, rolls back or continues, from its ``first`` event."""
+    names = {first.data.get("resumes", ""), first.data.get("rolls_back", "")} - {""}
+    if first.continues:
+        for earlier_runs in first.continues.values():
+            names.update(earlier_runs)
+    return names
 
 
 def _as_ended(all_runs: list[Run], name: str) -> list[Run]:
     """Return ``all_runs`` as they are once the process of the run ``name`` has closed its journal."""
     for run in all_runs:
-        run.running &= run.name != name
+        if run.name == name:
+            run.running = False
     return all_runs

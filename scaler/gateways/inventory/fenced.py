@@ -26,16 +26,25 @@ def path_of(cluster: Cluster) -> Path:
 
 def read(cluster: Cluster) -> dict[str, str]:
     """Return the names of the fenced hosts by address."""
-    path, found = path_of(cluster), {}
-    for number, line in enumerate(text.read(path).splitlines() if path.exists() else (), 1):
+    path = path_of(cluster)
+    if not path.exists():
+        return {}
+    names = {}
+    for number, line in enumerate(text.read(path).splitlines(), 1):
         if words := line.partition("#")[0].split():
             try:
                 address, name = words
-                found[node_address(address)] = host_at(canonical(name), address).name
+                names[node_address(address)] = host_at(canonical(name), address).name
             except ValueError:
                 hint = "correct or delete the line"
                 raise InputError(f"{path}:{number}: not an IP address and a host name", hint=hint) from None
-    return found
+    return names
+
+
+def read_lost(cluster: Cluster) -> dict[str, str]:
+    """Like ``read``, without the addresses that the control plane uses again."""
+    in_use = {host.address for host in cluster.control_plane.values()}
+    return {address: name for address, name in read(cluster).items() if address not in in_use}
 
 
 def host_at(name: str, address: str) -> Host:

@@ -1,1 +1,1 @@
-"""Renew certificates."""
+"""``scaler certs renew``: renew certificates. app/certs lists them."""

@@ -16,13 +16,13 @@ from scaler.gateways.clock import wait_while
 from scaler.host.common import CONTROL_PLANE
 from scaler.host.read.certificates import SERVICES
 from scaler.install.certificates import etcd_and_masters, signer_for, survey
-from scaler.maintenance.certs import recipe as renew_certificates
+from scaler.maintenance.certs import recipe
 from scaler.model.certificates import HERE, DueCertificate, Renewal
 from scaler.model.summaries import by_host, host_list, shown
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
     from datetime import datetime
 
     from scaler.app.session import Session
@@ -96,8 +96,8 @@ def _plan(
     cluster = session.cluster
     progress("reading the certificates of " + host_list(host.name for host in (*etcd_and_masters(cluster), *hosts)))
     read = survey(session.ssh, session.clock, cluster, hosts, state_dir() / cluster.name)
-    away = unusable_hosts(cluster, read)
-    chosen = {HERE, *(host.name for host in hosts)} - away.keys()
+    skipped_hosts = unusable_hosts(cluster, read)
+    chosen = {HERE, *(host.name for host in hosts)} - skipped_hosts.keys()
     selection = _Selection(read, signer_for(session.ssh, session.clock, cluster, read), options, session.clock.now())
     selection.choose(chosen, all_here=not named)
     restarts = {name: units for name in chosen if (units := selection.restarts(name))}
@@ -108,14 +108,18 @@ def _plan(
     renewal = Renewal(
         due=tuple(_as_due(each, new_ends=selection.new_end(each)) for each in selection.due),
         restarts={host.name: restarts[host.name] for host in hosts if host.name in restarts},
-        left=tuple(selection.left.values()),
-        away={host.name: away[host.name] for host in hosts if host.name in away},
+        left=tuple(selection.not_renewable.values()),
+        away={host.name: skipped_hosts[host.name] for host in hosts if host.name in skipped_hosts},
         runtime_restarts=tuple(runtimes),
     )
-    broken, without_api = _diagnose(session, selection, changed) if changed or selection.left else ([], False)
-    warnings = [*_left_warnings(renewal), *_outage_warnings(cluster, renewal, broken), *runtimes.values()]
+    broken, without_api = _diagnose(session, selection, changed) if changed or selection.not_renewable else ([], False)
+    warnings = [
+        *_omission_warnings(not_renewable=renewal.left, skipped_hosts=renewal.away),
+        *_outage_warnings(cluster, renewal, broken),
+        *runtimes.values(),
+    ]
     warnings += _network_warnings(selection)
-    plan = renew_certificates.plan(
+    plan = recipe.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
     return session.with_balancers(plan)
@@ -137,12 +141,12 @@ def unusable_hosts(cluster: Cluster, read: Survey) -> dict[str, str]:
 
 
 class _Selection:
-    """Decide which certificates are ``due``, and which of those that should be are ``left``."""
+    """Decide which certificates are ``due``, and which should be renewed but are ``not_renewable``."""
 
     def __init__(self, read: Survey, signer: Signer, options: RenewalOptions, now: datetime) -> None:
         self.read, self.now, self._signer, self._options = read, now, signer, options
         self.due: list[FoundCertificate] = []
-        self.left: dict[tuple[str, str], DueCertificate] = {}
+        self.not_renewable: dict[tuple[str, str], DueCertificate] = {}
         self._restarts: dict[str, set[str]] = {}
         # What a process serves is renewed in its file.
         self.every = [each for each in read.certificates() if each.entry.source == "file" or each.entry.kind != "leaf"]
@@ -173,7 +177,7 @@ class _Selection:
 
     def expired(self) -> set[str]:
         """Return the hosts that have or serve an expired certificate; an old CA in a bundle does no harm."""
-        cas = {each.entry.fingerprint for each in self.due} | {each.fingerprint for each in self.left.values()}
+        cas = {each.entry.fingerprint for each in self.due} | {each.fingerprint for each in self.not_renewable.values()}
         served = [each for host in self.read.found.values() for each in host.certificates if each.entry.stale]
         entries = (each.entry for each in (*self.every, *served) if each.entry.ends < self.now)
         return {each.host for each in entries if each.kind != "ca" or each.fingerprint in cas}
@@ -199,7 +203,7 @@ class _Selection:
             self._add(each, "")
         elif signs and (wanted or self._is_due(each)):
             reason = f"it is a CA: {_RENEW_CA}" if self._signer.can_sign(newest) else self._no_key(each)
-            self.left.setdefault(("", entry.fingerprint), _as_due(each, reason))
+            self.not_renewable.setdefault(("", entry.fingerprint), _as_due(each, reason))
 
     def _why_not(self, each: FoundCertificate) -> str:
         if not self._signer.can_sign(each.parsed):
@@ -221,7 +225,7 @@ class _Selection:
         if reason and entry.kind == "ca" and self._options.ca:
             raise GuardError(f"{entry.host}: {entry.what} cannot be replaced: {reason}", hint="nothing was changed")
         if reason:
-            self.left[entry.host, f"{entry.what} {entry.fingerprint}"] = _as_due(each, reason)
+            self.not_renewable[entry.host, f"{entry.what} {entry.fingerprint}"] = _as_due(each, reason)
             return
         self.due.append(each)
         self._signer.due.add(each.parsed)
@@ -269,10 +273,10 @@ def _diagnose(session: Session, selection: _Selection, changed: Collection[str])
     broken = [name for name in members if name in changed and name in {*expired, *interrupted}]
     if not why or not (changed or expired):
         return broken, False
-    hopeless = [each for each in selection.left.values() if each.ends < selection.now and each.host in expired]
+    hopeless = [each for each in selection.not_renewable.values() if each.ends < selection.now and each.host in expired]
     if hopeless and not (broken or HERE in expired & set(changed)):
         raise PreflightError(
-            "\n".join([f"the API does not answer: {why}", *_why_left(hopeless)]),
+            "\n".join([f"the API does not answer: {why}", *_why_not_renewed(hopeless)]),
             hint="nothing was changed",
         )
     if others := [name for name in members if name in expired and name not in changed]:
@@ -288,16 +292,19 @@ def _diagnose(session: Session, selection: _Selection, changed: Collection[str])
     return broken, True
 
 
-def _why_left(left: Iterable[DueCertificate]) -> Iterator[str]:
-    """Yield a sentence for each reason; the plan has each certificate."""
-    by_reason = dict[str, list[DueCertificate]]()
-    for each in left:
-        by_reason.setdefault(each.reason, []).append(each)
-    for reason, own in by_reason.items():
-        paths = list(dict.fromkeys(each.what for each in own))
-        named = ", ".join(paths[:_NAMED]) + (f" and {len(paths) - _NAMED} more" if paths[_NAMED:] else "")
-        hosts, ends = shown(host_list(each.host for each in own)), min(each.ends for each in own)
-        yield f"not renewed, first end {ends:%Y-%m-%d}: {named} on {hosts}: {reason}"
+def _why_not_renewed(certificates: Iterable[DueCertificate]) -> Iterator[str]:
+    """Yield a sentence for each reason why ``certificates`` cannot be renewed; the plan has each certificate."""
+    by_reason: dict[str, list[DueCertificate]] = {}
+    for certificate in certificates:
+        by_reason.setdefault(certificate.reason, []).append(certificate)
+    for reason, group in by_reason.items():
+        paths = list(dict.fromkeys(certificate.what for certificate in group))
+        named = ", ".join(paths[:_NAMED])
+        if len(paths) > _NAMED:
+            named += f" and {len(paths) - _NAMED} more"
+        hosts = shown(host_list(certificate.host for certificate in group))
+        first_end = min(certificate.ends for certificate in group)
+        yield f"not renewed, first end {first_end:%Y-%m-%d}: {named} on {hosts}: {reason}"
 
 
 def _network_warnings(selection: _Selection) -> Iterator[str]:
@@ -310,9 +317,12 @@ def _network_warnings(selection: _Selection) -> Iterator[str]:
         )
 
 
-def _left_warnings(renewal: Renewal) -> Iterator[str]:
-    yield from _why_left(renewal.left)
-    yield from (f"{name} is left out: {why.removeprefix(f'{name}: ')}" for name, why in renewal.away.items())
+def _omission_warnings(not_renewable: Iterable[DueCertificate], skipped_hosts: Mapping[str, str]) -> Iterator[str]:
+    """Yield the warnings for certificates that cannot be renewed, and for each skipped host with its reason."""
+    yield from _why_not_renewed(not_renewable)
+    for name, message in skipped_hosts.items():
+        reason = message.removeprefix(f"{name}: ")
+        yield f"{name} is left out: {reason}"
 
 
 def _outage_warnings(cluster: Cluster, renewal: Renewal, broken: Collection[str]) -> Iterator[str]:

@@ -1,1 +1,1 @@
-"""Defragment the databases of etcd."""
+"""``scaler defrag``: defragment the databases of etcd."""

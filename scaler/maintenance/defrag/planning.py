@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
-from scaler.maintenance.defrag import recipe
-from scaler.maintenance.defrag import steps as defrag
+from scaler.maintenance.defrag import recipe, steps
 from scaler.model.etcd import Database
 from scaler.plan import quorum
 from scaler.steps.etcd import health
@@ -29,13 +28,13 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     progress("reading etcd's members")
     etcd = session.etcd
     state = health.with_quotas(etcd, etcd.inspect())
-    defrag.must_allow(state)
+    steps.must_allow(state)
     if state.is_full:
-        defrag.must_have_no_full_learner(session.cluster, state)
+        steps.must_have_no_full_learner(session.cluster, state)
     hosts = {member.id: host for host in session.cluster.etcd if (member := state.at(health.peer_url(host)))}
     databases = {member: _database(state, member, hosts.get(member.id)) for member in state.members}
     chosen = [member for member, each in databases.items() if not each.skipped]
-    defrag.must_allow(state, chosen)
+    steps.must_allow(state, chosen)
     unsafe = [each for each in databases.values() if each.skipped and each.skipped == recipe.why_unsafe(each)]
     if not chosen and (unsafe or state.is_full):
         raise PreflightError(
@@ -44,7 +43,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
         )
     # How much a full etcd needs is only known after the compaction; the step checks it.
     for member in () if state.is_full else chosen:
-        defrag.must_have_room(session.ssh, hosts[member.id], databases[member].used_bytes)
+        steps.must_have_room(session.ssh, hosts[member.id], databases[member].used_bytes)
     found = sorted(databases.values(), key=lambda each: each.member)
     warnings = [*_warnings(state, found), *(f"{each.member} is skipped until its etcd is upgraded" for each in unsafe)]
     return recipe.plan(session.cluster, found, full=state.is_full, warnings=warnings)
@@ -86,4 +85,4 @@ def _warnings(state: EtcdState, databases: Sequence[Database]) -> Iterator[str]:
     for each in databases:
         if recipe.is_near_quota(each, each.used_bytes):
             fill = each.used_bytes / each.quota_bytes
-            yield f"{each.member}: the data in use takes {fill:.0%} of the quota; {defrag.MORE_SPACE}"
+            yield f"{each.member}: the data in use takes {fill:.0%} of the quota; {steps.MORE_SPACE}"

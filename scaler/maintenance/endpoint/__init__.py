@@ -1,1 +1,1 @@
-"""Plan the move of a cluster to another API endpoint."""
+"""``scaler set-endpoint``: move a cluster to another API endpoint."""

@@ -9,8 +9,7 @@ from scaler.app.load_balancers import direct_api
 from scaler.app.load_balancers.checks import with_checks
 from scaler.errors import GuardError, InputError, ScalerError
 from scaler.gateways.ssh import on_each
-from scaler.maintenance.endpoint import facts, masters, target, unfinished
-from scaler.maintenance.endpoint import recipe as set_endpoint
+from scaler.maintenance.endpoint import facts, masters, recipe, target, unfinished
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
@@ -96,7 +95,7 @@ def _plan(
         # The masters are in each run of a move, and so link the runs for a rollback.
         changed |= {master.name for master in serving}
     hosts = {host.name: host for host in (*(each for each in nodes if each.name in changed), *balancers)}
-    plan = set_endpoint.plan(
+    plan = recipe.plan(
         cluster,
         list(hosts.values()),
         change,
@@ -140,7 +139,7 @@ def _missing_backends(session: Session, change: EndpointChange) -> list[str]:
     cluster = session.cluster
     if change.old != change.new or not change.balancers or any(each.name in change.away for each in cluster.masters):
         return []
-    found = read_backends(session.context_for_planning(set_endpoint.CHANGE), change.away).values()
+    found = read_backends(session.context_for_planning(recipe.CHANGE), change.away).values()
     return [m.name for m in cluster.masters if any(m.address not in {b.address for b in each} for each in found)]
 
 

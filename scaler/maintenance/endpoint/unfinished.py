@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.load_balancers.moves import is_affected, must_allow, unfinished_error  # noqa: F401
+from scaler.app.load_balancers.moves import unfinished_error
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
 from scaler.plan.plan import Plan

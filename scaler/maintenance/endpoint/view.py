@@ -1,40 +1,82 @@
-"""Describe the changes of a plan that moves the cluster to another API endpoint."""
+"""Describe a plan that moves the cluster to another API endpoint."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.app.change_view import ChangeView
+from scaler.drivers import lb
 from scaler.engine.undo import has_undo
+from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.model.certificates import HERE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterable, Iterator
 
+    from scaler.app.change_view import PlannedEdit
     from scaler.model.inventory import Cluster
+    from scaler.plan.endpoint_change import EndpointChange
     from scaler.plan.plan import Plan
 
 
-def changes(plan: Plan, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
-    """Yield each change of the plan's steps, after the names of its hosts."""
-    from scaler.drivers import lb  # noqa: PLC0415
+class EndpointView(ChangeView):
+    """The view of set-endpoint."""
 
-    if (change := plan.endpoint) is None:
-        return
+    plan: Plan
+
+    def result(self, cluster: Cluster, arrow: str) -> Iterator[str]:
+        """Yield the old and the new endpoint."""
+        del cluster
+        change = change_in(self.plan)
+        if change.old == change.new:
+            yield f"API endpoint {change.new}"
+        else:
+            yield f"API endpoint {change.old} {arrow} {change.new}"
+
+    def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:
+        """Add the changes of certificates, load balancers, kubeconfigs and objects."""
+        change = change_in(self.plan)
+        yield from common
+        yield from _server_edits(self.plan, change, cluster)
+        yield from _kubeconfig_edits(self.plan, change)
+        # A rollback lists only steps that have an undo.
+        if not all(has_undo([spec.step]) for spec in self.plan.steps):
+            yield from _final_edits(change)
+
+
+def _server_edits(plan: Plan, change: EndpointChange, cluster: Cluster) -> Iterator[PlannedEdit]:
+    """Yield the changes that make API servers and load balancers serve the new endpoint."""
     masters = plan.hosts_of("adds-certificate-name")
     yield masters, f"add {change.name} to the API server's certificate; restart the API server unless it reloads that"
-    present = [each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)]
-    yield present if masters and cluster.masters[1:] else [], "disable a master as a backend, only for such a restart"
-    program = "nginx" if cluster.settings.loadbalancer == "nginx" else "HAProxy"
-    yield plan.hosts_of("serves-endpoint"), f"configure {program}{' and Keepalived' * change.is_vip} for {change.new}"
-    hosts = dict[str, list[str]]()
+    if masters and len(cluster.masters) > 1:
+        balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
+        yield [balancer.name for balancer in balancers], "disable a master as a backend, only for such a restart"
+    programs = "nginx" if cluster.settings.loadbalancer == "nginx" else "HAProxy"
+    if change.is_vip:
+        programs += " and Keepalived"
+    yield plan.hosts_of("serves-endpoint"), f"configure {programs} for {change.new}"
+
+
+def _kubeconfig_edits(plan: Plan, change: EndpointChange) -> Iterator[PlannedEdit]:
+    """Yield the kubeconfigs that change and the services that restart; hosts with the same ones share an entry."""
+    hosts_by_text: dict[str, list[str]] = {}
     for name in plan.hosts_of("moves-kubeconfigs"):
-        files, services = (", ".join(each.get(name, ())) for each in (change.kubeconfigs, change.restarts))
-        text = f"change server: in {files or 'its kubeconfigs'}" + (f"; restart {services}" if services else "")
-        hosts.setdefault(text, []).append(name)
-    yield from ((names, text) for text, names in hosts.items())
-    yield list(change.away) if plan.resumes else [], "only in a rollback: restore the servers that earlier runs changed"
-    # A rollback lists only steps that have an undo.
-    if not all(has_undo([spec.step]) for spec in plan.steps):
-        yield from (([name], f"write {change.new}") for name in change.objects)
-        yield from (([name], "restart its pods, one at a time") for name in change.workloads)
-        yield [HERE] if change.local_files else [], f"change {', '.join(change.local_files)}"
+        files = ", ".join(change.kubeconfigs.get(name, ())) or "its kubeconfigs"
+        text = f"change server: in {files}"
+        if services := change.restarts.get(name):
+            text += f"; restart {', '.join(services)}"
+        hosts_by_text.setdefault(text, []).append(name)
+    for text, names in hosts_by_text.items():
+        yield names, text
+    if plan.resumes:
+        yield list(change.away), "only in a rollback: restore the servers that earlier runs changed"
+
+
+def _final_edits(change: EndpointChange) -> Iterator[PlannedEdit]:
+    """Yield the changes after the point of no return."""
+    for name in change.objects:
+        yield [name], f"write {change.new}"
+    for name in change.workloads:
+        yield [name], "restart its pods, one at a time"
+    if change.local_files:
+        yield [HERE], f"change {', '.join(change.local_files)}"

@@ -1,1 +1,1 @@
-"""Reboot hosts, and repair workers that are not Ready."""
+"""``scaler reboot`` and ``scaler repair``: reboot hosts, and repair workers that are not Ready."""

@@ -8,8 +8,7 @@ from scaler.app.control_plane import balancer_checks
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.errors import GuardError, PreflightError, ScalerError
 from scaler.gateways.ssh import is_away, on_each
-from scaler.maintenance.reboot import facts as boot
-from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.reboot import facts, recipe
 from scaler.maintenance.reboot.steps.service import why_needed
 from scaler.model.summaries import by_host
 from scaler.plan import quorum
@@ -60,7 +59,7 @@ def inspect(
     how: RebootRequest,
 ) -> Rebootable:
     """Read ``hosts``; raises GuardError if the API or etcd needs one of them, PreflightError if one is unhealthy."""
-    boots = on_each(hosts, lambda host: boot.read(session.ssh, host, required=how.if_required))
+    boots = on_each(hosts, lambda host: facts.read(session.ssh, host, required=how.if_required))
     earlier = {host.name: [run for run in chains.get(host.name, ()) if run.has_changed(host.name)] for host in hosts}
     begun = {name for name, runs in earlier.items() if runs}
     boot_ids = {name: boot_id for name in begun if (boot_id := _recorded_boot_id(name, earlier[name]))}
@@ -82,7 +81,7 @@ def inspect(
     needed, warnings = {}, []
     if serving:
         # The load balancer of a host that is booting is not contacted now, and so is not left out of the run.
-        context = session.context_for_planning(reboot.CHANGE, dead=tuple(rebooted))
+        context = session.context_for_planning(recipe.CHANGE, dead=tuple(rebooted))
         if any(host in (*session.cluster.masters, *session.cluster.loadbalancers) for host in serving):
             warnings = balancer_checks.inspect(context)
         if single.isdisjoint(rebooted):
@@ -103,8 +102,10 @@ def _lines(reasons: Mapping[str, str]) -> str:
 
 def _recorded_boot_id(name: str, runs: Sequence[Run]) -> str:
     """Return the boot ID with which one of ``runs`` requested the reboot of the host; empty if none did."""
-    facts = (fact for run in runs for fact in run.facts if fact.get("intent") == "reboot" and fact.get("host") == name)
-    return next((str(fact.get("boot_id", "")) for fact in facts), "")
+    requests = (
+        fact for run in runs for fact in run.facts if fact.get("intent") == "reboot" and fact.get("host") == name
+    )
+    return next((str(fact.get("boot_id", "")) for fact in requests), "")
 
 
 def _has_rebooted(found: CurrentBoot | ScalerError, old: str) -> bool:
@@ -143,8 +144,17 @@ def is_reboot_with(run: Run, command: str) -> bool:
 def _why_busy(runs: Sequence[Run], command: str | None) -> str:
     """Return the unfinished run of a host that a reboot cannot continue: another change, or with another command."""
     for run in runs:
-        if run.change != reboot.CHANGE or (command is not None and not is_reboot_with(run, command)):
+        if run.change != recipe.CHANGE or (command is not None and not is_reboot_with(run, command)):
             return f"run {run.name} ({run.change}) has not finished with it: scaler runs resume {run.name}"
+    return ""
+
+
+def why_not_joined(node: Node, machine_id: str) -> str:
+    """Return why the host with ``machine_id`` has not joined the cluster as ``node``; empty if it has."""
+    if node.status.info.machine_id not in {"", machine_id}:
+        return f"the host has machine-id {machine_id}, its node {node.status.info.machine_id}"
+    if run := node.metadata.annotations.get(RUN_ANNOTATION):
+        return f"run {run} has not finished its join"
     return ""
 
 
@@ -155,10 +165,8 @@ def _why_unhealthy(found: CurrentBoot | ScalerError, node: Node | None, how: Reb
         return "its system does not report whether it needs a reboot: install needs-restarting (yum-utils) there"
     if node is None:
         return ""
-    if node.status.info.machine_id not in {"", found.machine_id}:
-        return f"the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
-    if run := node.metadata.annotations.get(RUN_ANNOTATION):
-        return f"run {run} has not finished its join"
+    if why := why_not_joined(node, found.machine_id):
+        return why
     accepted = node.ready or (how.names and node.name not in how.were_ready)
     return "" if accepted else f"it is not Ready ({node.why_not_ready}); name it to reboot it without a drain"
 

@@ -10,13 +10,12 @@ from scaler.app.workers.scale import find_pool
 from scaler.engine import history
 from scaler.errors import InputError
 from scaler.gateways import kube
-from scaler.maintenance.reboot import checks, workloads
-from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.reboot import checks, recipe, workloads
 from scaler.maintenance.reboot.checks import RebootRequest
 from scaler.model.summaries import host_list
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.obstacles import Cause
-from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
+from scaler.plan.plan import Drain, Plan, Reboots
 from scaler.plan.recipes.remove_node import pod_start_steps
 
 if TYPE_CHECKING:
@@ -80,7 +79,7 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
 
 
 def _last_reboots(runs: Sequence[history.Run]) -> dict[str, history.Run]:
-    return {name: run for run in runs if run.plan and run.change == reboot.CHANGE for name in run.hosts}
+    return {name: run for run in runs if run.plan and run.change == recipe.CHANGE for name in run.hosts}
 
 
 def _plan(
@@ -100,37 +99,34 @@ def _plan(
     nodes = {name: node for name in found.names if (node := state.node(name))}
     ready = {name for name, node in nodes.items() if node.ready} - found.rebooted
     drain = request.drain.model_copy(update={"nodes_return": True})
-    later = workloads.in_service(state, found.begun)
-    requested = reboot.batches(cluster, found.names, found.begun, how.max_unavailable)
-    predicted = [*workloads.forecasts(session, later, requested, ready, drain)]
-    batches, forecasts = [batch for batch, _ in predicted], [result for _, result in predicted]
-    pods = [pod for result in forecasts for pod in result.pods]
-    refused = [*workloads.still_down(session, later, nodes, pods), *(o for each in forecasts for o in each.obstacles)]
-    lasting = [each for each in refused if each.cause in {Cause.no_return, Cause.still_down}]
+    requested = recipe.rolling_batches(cluster, found.names, found.begun, how.max_unavailable)
+    forecast = workloads.predict_batches(
+        session, state, requested, drain, begun=found.begun, drained=ready, returning=nodes
+    )
+    batches = forecast.batches
+    lasting = [obstacle for obstacle in forecast.obstacles if obstacle.cause in {Cause.no_return, Cause.still_down}]
     if lasting and request.skip_unhealthy:
         rest = _plan(session, request, runs, {*done, *(each.node for each in lasting)}, progress)
         skipped = (f"{each.node} is not rebooted: {each.display_name}; {each.remedy}" for each in lasting)
         present = tuple(name for name in rest.present if name in done)
         return rest.model_copy(update={"present": present, "warnings": (*rest.warnings, *skipped)})
-    obstacles.refuse(refused)
-    states, by_name = reboot.RebootStates(nodes, ready, found.rebooted), {host.name: host for host in hosts}
+    obstacles.refuse(forecast.obstacles)
+    states, by_name = recipe.RebootStates(nodes, ready, found.rebooted), {host.name: host for host in hosts}
     plan = Plan(
-        change=reboot.CHANGE,
+        change=recipe.CHANGE,
         cluster=cluster.name,
         hosts=tuple(by_name[name] for batch in batches for name in batch),
         steps=(
-            *(pod_start_steps(batches[0], pods) if batches and not found.begun else ()),
-            *(spec for batch in batches for spec in reboot.steps(cluster, batch, states, how)),
+            *(pod_start_steps(batches[0], forecast.pods) if batches and not found.begun else ()),
+            *(spec for batch in batches for spec in recipe.steps(cluster, batch, states, how)),
         ),
         present=tuple(host.name for host in wanted if host.name in done),
-        warnings=tuple(dict.fromkeys((*found.warnings, *(text for result in forecasts for text in result.warnings)))),
+        warnings=tuple(dict.fromkeys((*found.warnings, *forecast.warnings))),
         on_failure="undo",
         adds_to="",
         drain=drain,
-        identities={
-            n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()
-        },
-        pods=tuple(pods),
+        identities=workloads.node_identities(state, nodes),
+        pods=tuple(forecast.pods),
         reboot=how,
         skipped=session.skipped_balancers,
     )

@@ -30,7 +30,7 @@ class RebootStates(NamedTuple):
     rebooted: Collection[str]
 
 
-def batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:
+def rolling_batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:
     """Return the hosts that reboot together; the hosts that an earlier run has ``begun`` are finished first."""
     single, found = cluster.control_plane, list[tuple[str, ...]]()
     for part, first in (([n for n in names if n in begun], len(names)), ([n for n in names if n not in begun], 1)):

@@ -19,8 +19,7 @@ from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.ssh import LoginError, is_away, on_each
-from scaler.maintenance.reboot import facts as boot
-from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.reboot import facts, recipe
 from scaler.model.names import NUMBER_OR_SHARE
 from scaler.model.summaries import as_lines, host_list
 from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
@@ -123,7 +122,7 @@ def next_plan(
         guarded = all(isinstance(e, GuardError) for e in triage.refused.values())
         raise (GuardError if guarded else PreflightError)(as_lines(triage.lines))
     return Plan(
-        change=reboot.REPAIR,
+        change=recipe.REPAIR,
         cluster=cluster.name,
         hosts=(),
         steps=(),
@@ -165,7 +164,7 @@ def _triage(
 ) -> _Triage:
     """Sort the unhealthy workers. A worker that this command tried to repair is never skipped without an error."""
     triage, now, hosts = _Triage(), session.clock.now(), {host.name: host for host in session.cluster.workers}
-    tried = {host.name for plan in done for host in plan.hosts if plan.change == reboot.REPAIR}
+    tried = {host.name for plan in done for host in plan.hosts if plan.change == recipe.REPAIR}
     for name in sorted(name for name in tried & hosts.keys() if not state.node(name)):
         triage.refused[name] = PreflightError("its Node was deleted", hint=f"scaler add-node {name}")
     due = dict[str, _Broken]()
@@ -203,7 +202,7 @@ def _why_skipped(node: Node, run: history.Run | None) -> str:
 def _rebooted_at(node: Node, since: datetime) -> datetime | None:
     """Return when a repair rebooted the node, if that was for the failure that began at ``since`` or shortly before."""
     with suppress(ValueError, TypeError):
-        at = datetime.fromisoformat(node.metadata.annotations.get(reboot.REPAIRED_ANNOTATION, ""))
+        at = datetime.fromisoformat(node.metadata.annotations.get(recipe.REPAIRED_ANNOTATION, ""))
         return at if at > since - RELAPSE else None
     return None
 
@@ -222,10 +221,10 @@ def _plan(
     cut = "" if answers else " and does not answer SSH, so its power is cut without a shutdown"
     then = "then it is replaced" if again else "if it does not recover, it is replaced"
     return Plan(
-        change=reboot.REPAIR,
+        change=recipe.REPAIR,
         cluster=session.cluster.name,
         hosts=(host,),
-        steps=reboot.repair_steps(host.name, fence=again),
+        steps=recipe.repair_steps(host.name, fence=again),
         warnings=(f"{host.name} is not Ready ({node.why_not_ready}){cut}; {then}",),
         on_failure="stop",
         adds_to="",
@@ -255,7 +254,7 @@ def _inspect(session: Session, host: Host, node: Node, warnings: list[str]) -> b
 def _answers(session: Session, host: Host, node: Node) -> bool:
     """Return whether SSH answers; raises PreflightError if scaler must not touch the host, or has no way to."""
     try:
-        found = boot.read(session.ssh, host)
+        found = facts.read(session.ssh, host)
     except ScalerError as e:
         if isinstance(e, LoginError) or not is_away(e):
             raise PreflightError(e.message, hint=e.hint) from e

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine.pod_evictions import read_workload
 from scaler.gateways.kube import pods
@@ -14,6 +14,7 @@ from scaler.plan.drain import batches as drain_batches
 from scaler.plan.drain import scheduling
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.drain.obstacles import Cause, Obstacle
+from scaler.plan.plan import RecordedIdentity
 from scaler.steps.drain import evicted, replacements
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
@@ -31,7 +32,50 @@ if TYPE_CHECKING:
 _SAMPLE = 16
 
 
-def in_service(state: ClusterState, begun: Collection[str]) -> ClusterState:
+class RollingForecast(NamedTuple):
+    """The ``batches`` of a rolling change, split where a workload needs that, and the forecast of all their drains."""
+
+    batches: list[Sequence[str]]
+    pods: list[Leaving]
+    obstacles: list[Obstacle]
+    warnings: list[str]
+
+
+def predict_batches(
+    session: Session,
+    state: ClusterState,
+    batches: Sequence[Sequence[str]],
+    drain: Drain,
+    *,
+    begun: Collection[str],
+    drained: Collection[str],
+    returning: Collection[str],
+) -> RollingForecast:
+    """Predict the drains of ``batches``; only the ``drained`` nodes lose their pods.
+
+    An earlier run has ``begun`` some nodes. The run waits for the pods that were evicted from the ``returning`` nodes.
+    """
+    later_state = _in_service(state, begun)
+    total = RollingForecast([], [], [], [])
+    for batch, result in _forecasts(session, later_state, batches, drained, drain):
+        total.batches.append(batch)
+        total.pods.extend(result.pods)
+        total.obstacles.extend(result.obstacles)
+        total.warnings.extend(result.warnings)
+    still_down = _still_down(session, later_state, returning, total.pods)
+    return total._replace(obstacles=[*still_down, *total.obstacles])
+
+
+def node_identities(state: ClusterState, names: Collection[str]) -> dict[str, RecordedIdentity]:
+    """Return the identity of each of the hosts ``names`` that has a Node."""
+    identities = {}
+    for name in names:
+        if node := state.node(name):
+            identities[name] = RecordedIdentity(uid=node.metadata.uid, machine_id=node.status.info.machine_id)
+    return identities
+
+
+def _in_service(state: ClusterState, begun: Collection[str]) -> ClusterState:
     """Return ``state`` as later batches find it: the nodes that an earlier run has ``begun`` are back."""
 
     def back(node: Node) -> Node:
@@ -44,7 +88,7 @@ def in_service(state: ClusterState, begun: Collection[str]) -> ClusterState:
     return state.model_copy(update={"nodes": tuple(back(n) if n.name in begun else n for n in state.nodes)})
 
 
-def forecasts(
+def _forecasts(
     session: Session, state: ClusterState, batches: Sequence[Sequence[str]], drained: Collection[str], drain: Drain
 ) -> Iterator[tuple[Sequence[str], Forecast]]:
     """Yield the batches, split where a workload needs that, each with the forecast for its ``drained`` nodes."""
@@ -92,7 +136,7 @@ def _moved_for_good(workload: Workload, leaving: Sequence[Leaving]) -> Iterator[
                 yield pod.model_copy(update={"spec": pod.spec.model_copy(update={"node": room[pod.key]})})
 
 
-def still_down(
+def _still_down(
     session: Session, state: ClusterState, names: Collection[str], leaving: Sequence[Leaving]
 ) -> Iterator[Obstacle]:
     """Yield the pods that an earlier run left down, if this run would wait for them in vain, or evict more replicas."""

@@ -1,1 +1,1 @@
-"""Restore a control plane that has lost quorum, its data, or its masters."""
+"""``scaler restore``: restore a control plane that has lost quorum, its data, or its masters."""

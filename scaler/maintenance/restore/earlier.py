@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine import history
 from scaler.gateways.inventory import fenced
-from scaler.maintenance.restore import replacement as restore_data
+from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.recipe import CHANGE
 from scaler.plan.plan import Plan
 
@@ -107,4 +107,4 @@ def _phase(cluster: Cluster, restore: Restore, found: HostSurvey) -> str:
         return "" if found.outsiders or found.voters > len(members) else "swapped"
     if any(files.has_run_since_stop for files in waiting.values()):
         return ""
-    return "" if restore_data.protected(waiting, len(cluster.etcd), names_file=False) else "staged"
+    return "" if replacement.protected(waiting, len(cluster.etcd), names_file=False) else "staged"

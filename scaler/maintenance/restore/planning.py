@@ -7,7 +7,7 @@ from datetime import UTC
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks
-from scaler.app.control_plane import endpoint
+from scaler.app.control_plane import down_hosts, endpoint
 from scaler.drivers import cni, lb
 from scaler.engine import history
 from scaler.engine.lease import UNLOCK
@@ -17,8 +17,7 @@ from scaler.facts.running import APISERVER
 from scaler.gateways.inventory import fenced
 from scaler.gateways.local.scaler_process import JOB_VARIABLE
 from scaler.gateways.ssh import host_files
-from scaler.maintenance.restore import checks, earlier, encryption, nodes, recipe, source, standby, survey
-from scaler.maintenance.restore import replacement as restore_data
+from scaler.maintenance.restore import checks, earlier, encryption, nodes, recipe, replacement, source, standby, survey
 from scaler.maintenance.restore.steps.data import etcdutl_for
 from scaler.maintenance.restore.steps.fence import ETCD_SERVERS, leave_out_stopped_balancers
 from scaler.maintenance.restore.steps.guard import must_be_replaceable
@@ -130,15 +129,16 @@ def _choose_data(
     if was_halted or (begun.unfinished and not found.outsiders):
         warning = "this ends the unfinished restore, and keeps the present data; to replace it, add --snapshot FILE"
         return chosen._replace(warnings=(warning,))
-    raise _has_quorum(cluster, found)
+    raise _quorum_error(cluster, found)
 
 
-def _has_quorum(cluster: Cluster, found: HostSurvey) -> GuardError:
-    message, hints = "etcd has quorum: there is nothing to restore", []
-    for command, group in (("remove-master", cluster.masters), ("remove-etcd", cluster.etcd)):
-        if lost := [host.name for host in found.lost if host in group]:
-            even = "" if (len(group) - len(lost)) % 2 else " --allow-even"
-            hints.append(f"to remove the lost hosts: scaler {command} {' '.join(lost)} --dead{even}")
+def _quorum_error(cluster: Cluster, found: HostSurvey) -> GuardError:
+    """Return the refusal of a restore while etcd works, with the commands that help instead."""
+    message = "etcd has quorum: there is nothing to restore"
+    hints = []
+    for group, hosts in (("masters", cluster.masters), ("etcd", cluster.etcd)):
+        if lost := [host.name for host in found.lost if host in hosts]:
+            hints.append(f"to remove the lost hosts: {down_hosts.removal_command(group, lost, len(hosts))}")
             break
     if others := [member.name for member in found.outsiders]:
         role, names = "masters" if cluster.own_etcd else "etcd", " ".join(others)
@@ -176,7 +176,7 @@ def _restore(
     return Restore(
         way=chosen.way,
         began=session.clock.now().astimezone(UTC).replace(microsecond=0),
-        source=chosen.member or restore_data.trial_host(_versions(session.cluster, found, names), names[0]),
+        source=chosen.member or replacement.trial_host(_versions(session.cluster, found, names), names[0]),
         snapshot=snapshot.path if snapshot else None,
         sha256=snapshot.sha256 if snapshot else "",
         revision=chosen.data.revision if chosen.data else 0,
@@ -232,7 +232,7 @@ def _check_hosts(session: Session, found: HostSurvey, restore: Restore, data: Da
 
 def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warnings: Sequence[str]) -> Plan:
     cluster = session.cluster
-    serving = [found.states[name].host for name in dict.fromkeys((*restore.masters, *restore.members))]
+    serving = [found.states[name].host for name in restore.serving]
     lost = [host for host in found.lost if host.address in restore.fenced]
     # A run that continues another finishes its removals, also without --dead.
     lost += [fenced.host_at(name, at) for at, name in restore.fenced.items() if all(h.address != at for h in lost)]
@@ -244,7 +244,8 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
     if restore.fenced and done != "swapped":
         _must_set_etcd_servers(session, found, restore)
     # An interrupted restore may have fenced a member that answers now.
-    returned = any(found.states[name].host.address in fenced.read(cluster) for name in restore.members)
+    still_fenced = fenced.read(cluster)
+    returned = any(found.states[name].host.address in still_fenced for name in restore.members)
     inherited = networks.inspect_workers(session).existing_nodes.inherited_variables if restore.rebuilt else {}
     # Without a lost master, the lost hosts are those of an etcd on its own hosts.
     group: Group = "masters" if cluster.own_etcd or any(host in cluster.masters for host in lost) else "etcd"

@@ -36,7 +36,6 @@ def new_balancers(cluster: Cluster, restore: Restore) -> list[str]:
 
 def data_steps(restore: Restore, done: str, *, fences: bool) -> tuple[StepSpec, ...]:
     """Return the steps before anything starts; an earlier run may have ``done`` the phase "staged" or "swapped"."""
-    hosts = list(dict.fromkeys((*restore.masters, *restore.members)))
     replaces = restore.way != "start"
     prepare = (
         *together(restore.rebuilt, "control_plane_installed"),
@@ -44,7 +43,7 @@ def data_steps(restore: Restore, done: str, *, fences: bool) -> tuple[StepSpec, 
         *together(restore.members, *only_if(replaces, "data_staged")),
     )
     swap = (
-        *together(hosts, *only_if(replaces, "control_plane_halted"), *only_if(fences, "lost_hosts_fenced")),
+        *together(restore.serving, *only_if(replaces, "control_plane_halted"), *only_if(fences, "lost_hosts_fenced")),
         *together(restore.members, *only_if(replaces, "data_swapped")),
     )
     return {"": prepare + swap, "staged": swap, "swapped": ()}[done]
@@ -54,7 +53,7 @@ def service_steps(
     cluster: Cluster, restore: Restore, lost: Sequence[str], *, moves: bool, network: bool
 ) -> tuple[StepSpec, ...]:
     """Return the steps from the start of etcd; the ``lost`` hosts leave the inventory as soon as the API is back."""
-    hosts, first = list(dict.fromkeys((*restore.masters, *restore.members))), restore.masters[:1]
+    first = restore.masters[:1]
     nodes = [name for name in restore.rebuilt if name in restore.masters]
     from_file = restore.way == "snapshot"
     # The data of a survivor can be old too.
@@ -74,7 +73,7 @@ def service_steps(
         *together(first, *only_if(replaces, "nodes_reconnected")),
         *add_node.join_steps(nodes, network=network),
         *together(first, "restore_verified"),
-        *together(hosts, "restore_finished"),
+        *together(restore.serving, "restore_finished"),
     )
 
 

@@ -10,7 +10,7 @@ from scaler.errors import GuardError, InputError, PreflightError
 from scaler.facts import snapshots
 from scaler.facts.running import ETCD
 from scaler.gateways.kube import kubeconfig
-from scaler.maintenance.restore import replacement as restore_data
+from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.survey import UNCHANGED
 from scaler.model import versions
 from scaler.model.summaries import host_list
@@ -67,7 +67,7 @@ def choose(cluster: Cluster, survey: HostSurvey, snapshot: Snapshot | None, *, m
             "\n".join(["no member of etcd that answers has the cluster's data", *warnings]),
             hint=_snapshot_hint(cluster),
         )
-    sound = restore_data.sound(voting)
+    sound = replacement.sound(voting)
     if corrupt := host_list(member.name for member in voting if member not in sound):
         alarm = f"etcd has raised the alarm CORRUPT for {corrupt}"
         if not sound:

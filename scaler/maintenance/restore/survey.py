@@ -12,7 +12,7 @@ from scaler.facts import etcd_data
 from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import on_each
-from scaler.maintenance.restore import replacement as restore_data
+from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.model.names import canonical, is_address
 
@@ -94,7 +94,7 @@ def take(session: Session, dead: Sequence[str]) -> HostSurvey:
     states = {name: each for name, each in results.items() if isinstance(each, HostState) and name not in named}
     earlier = {name: fenced.host_at(name, address) for address, name in fenced.read(cluster).items()}
     files = {name: state.files for name, state in states.items() if state.files}
-    survivors, outsiders = restore_data.split(files, len(members), earlier)
+    survivors, outsiders = replacement.split(files, len(members), earlier)
     addresses = {host.address for host in cluster.etcd}
     # etcd 3.5.1 to 3.5.19 keep a promoted member as a learner in the database; the inventory has only voting members.
     listed = survivors[0].data.members if survivors else ()

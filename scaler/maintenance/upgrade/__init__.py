@@ -1,1 +1,1 @@
-"""Plan the upgrade of a cluster that scaler built."""
+"""``scaler upgrade``: upgrade a cluster that scaler built, and bring its API back after an interruption."""

@@ -12,15 +12,16 @@ from scaler.gateways import kube
 from scaler.gateways.local.store import read_manifest
 from scaler.gateways.ssh import on_each
 from scaler.install import component_files
-from scaler.maintenance.reboot import recipe as reboot
 from scaler.maintenance.reboot import workloads
+from scaler.maintenance.reboot.checks import why_not_joined
+from scaler.maintenance.reboot.recipe import rolling_batches
 from scaler.maintenance.upgrade import checks, dns, recipe
-from scaler.maintenance.upgrade import versions as upgrade_versions
 from scaler.maintenance.upgrade.binaries import NewBinaries
 from scaler.maintenance.upgrade.hosts import HostCheck, components_of, read_components
 from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.maintenance.upgrade.steps.dns import read_own
 from scaler.maintenance.upgrade.steps.files import write_versions
+from scaler.maintenance.upgrade.versions import Patches, choose
 from scaler.model import versions
 from scaler.model.summaries import by_host, host_list
 from scaler.model.upgrade import (
@@ -36,8 +37,7 @@ from scaler.model.upgrade import (
 )
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.drain import obstacles
-from scaler.plan.plan import Drain, Plan, RecordedIdentity
-from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes.remove_node import pod_start_steps
 
 if TYPE_CHECKING:
@@ -114,6 +114,7 @@ class _Planner:
         write_versions(cluster, upgrade.applied_to(cluster.settings), write=False)
         upgrade, dns_warnings = self._with_dns(upgrade)
         upgrade, host_warnings = self._with_files(self._with_binaries(upgrade), host_checks)
+        self._skip_or_refuse(upgrade)
         upgrade = self._without_refused(upgrade)
         allow = self.request.allow_removed_apis
         warnings = [*checks.inspect_control_plane(self.session, upgrade, allow_removed_apis=allow)]
@@ -124,9 +125,9 @@ class _Planner:
     def _choose_versions(self) -> Upgrade:
         settings = self.cluster.settings
         own_store = settings.binaries != type(settings).model_fields["binaries"].default
-        patches = upgrade_versions.Patches(read_manifest(settings.binaries_manifest), own_store=own_store)
+        patches = Patches(read_manifest(settings.binaries_manifest), own_store=own_store)
         running = {project_of(name): checks.found_versions(self.found, name) for name in (*MEMBER, *API_SERVER)}
-        chosen = upgrade_versions.choose(self.request.versions, settings, running, patches)
+        chosen = choose(self.request.versions, settings, running, patches)
         before = {
             project: min(present, key=versions.parts)
             for project in chosen
@@ -194,10 +195,8 @@ class _Planner:
         if node is None:
             command = "add-master" if name in self.serving else "add-node"
             yield f"its Node is not found; to create it: scaler {command} {name}"
-        elif node.status.info.machine_id not in {"", found.machine_id}:
-            yield f"the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
-        elif run := node.metadata.annotations.get(RUN_ANNOTATION):
-            yield f"run {run} has not finished its join"
+        elif why := why_not_joined(node, found.machine_id):
+            yield why
         elif not node.ready and not set(found.unfinished) & set(NODE):
             yield f"it is not Ready ({node.why_not_ready})"
 
@@ -218,7 +217,6 @@ class _Planner:
 
     def _without_refused(self, upgrade: Upgrade) -> Upgrade:
         """Return ``upgrade`` with the hosts that change, or that an earlier run has not finished."""
-        self._skip_or_refuse(upgrade)
         hosts = {n: each for n, each in upgrade.hosts.items() if each.components or self._earlier(n)}
         return upgrade.model_copy(update={"hosts": {n: each for n, each in hosts.items() if n not in self.refused}})
 
@@ -271,18 +269,17 @@ class _Planner:
         begun = {n for n in upgrade.hosts if self._has_begun(n, "cordons-for-maintenance", "upgrades-node")}
         names = [name for name, each in upgrade.hosts.items() if each.among(NODE) or name in begun]
         drained = {name for name in upgrade.with_any(NODE) if self._needs_drain(name, upgrade)}
-        later = workloads.in_service(self.state, begun)
         requested = _batches(cluster, names, begun, upgrade.max_unavailable)
-        predicted = [*workloads.forecasts(self.session, later, requested, drained, drain)]
-        batches, pods = [batch for batch, _ in predicted], [pod for _, each in predicted for pod in each.pods]
-        still_down = workloads.still_down(self.session, later, drained, pods)
-        obstacles.refuse([*still_down, *(obstacle for _, each in predicted for obstacle in each.obstacles)])
+        forecast = workloads.predict_batches(
+            self.session, self.state, requested, drain, begun=begun, drained=drained, returning=drained
+        )
+        obstacles.refuse(forecast.obstacles)
+        batches = forecast.batches
         first = recipe.control_plane_steps(cluster, upgrade, snapshot=self._needs_snapshot(upgrade))
         first += recipe.dns_steps(upgrade, [host.name for host in cluster.masters if host.name not in self.refused])
         planned = {*upgrade.hosts, *(name for spec in first for name in spec.hosts)}
         states = recipe.UpgradeStates(drained, begun)
-        nodes = {name: node for name in names if (node := self.state.node(name))}
-        left = [host.name for host in cluster.working() if host.name not in self.nodes]
+        other_workers = [host.name for host in cluster.working() if host.name not in self.nodes]
         add_ons = "the CNI and other add-ons" if upgrade.dns else "the CNI, CoreDNS and other add-ons"
         plan = Plan(
             change=recipe.CHANGE,
@@ -291,28 +288,27 @@ class _Planner:
             steps=(
                 *first,
                 *recipe.last_steps([name for name in self.found if name in planned and name not in names]),
-                *(pod_start_steps(batches[0], pods) if batches and not begun else ()),
+                *(pod_start_steps(batches[0], forecast.pods) if batches and not begun else ()),
                 *(spec for batch in batches for spec in recipe.node_steps(cluster, upgrade, batch, states)),
             ),
             present=tuple(name for name in self.found if name not in planned and name not in self.refused),
-            warnings=tuple(dict.fromkeys((*warnings, *(text for _, each in predicted for text in each.warnings)))),
-            untouched=add_ons + (f"; workers {host_list(left)}" if left else ""),
+            warnings=tuple(dict.fromkeys((*warnings, *forecast.warnings))),
+            untouched=add_ons + (f"; workers {host_list(other_workers)}" if other_workers else ""),
             on_failure="undo",
             adds_to="",
             drain=drain,
-            identities={
-                n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()
-            },
-            pods=tuple(pods),
+            identities=workloads.node_identities(self.state, names),
+            pods=tuple(forecast.pods),
             upgrade=upgrade,
             resumes=self._resumed_run(),
             skipped=self.session.skipped_balancers,
         )
-        return dns_spread.add_to_upgrade(self.session, self.state, plan)
+        plan = dns_spread.add_to_maintenance(self.session, self.state, plan)
+        return dns_spread.add_to_new_image(self.session, self.state, plan) if upgrade.dns else plan
 
 
 def _batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:
     """Return the nodes that are upgraded together: those of an earlier run, each master, one worker, the others."""
     masters = [(host.name,) for host in cluster.masters if host.name in names and host.name not in begun]
-    others = reboot.batches(cluster, [name for name in names if (name,) not in masters], begun, size)
+    others = rolling_batches(cluster, [name for name in names if (name,) not in masters], begun, size)
     return sorted([*masters, *others], key=lambda batch: batch[0] not in begun)

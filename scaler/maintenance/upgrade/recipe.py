@@ -22,6 +22,16 @@ if TYPE_CHECKING:
     from scaler.plan.plan import StepSpec
 
 CHANGE = "upgrade"
+# The batches of nodes begin after the last of these steps.
+BEFORE_NODES = {
+    "binaries_staged",
+    "member_upgraded",
+    "etcd_version_written",
+    "apiserver_upgraded",
+    "controllers_upgraded",
+    "versions_written",
+    "dns_upgraded",
+}
 
 
 class UpgradeStates(NamedTuple):

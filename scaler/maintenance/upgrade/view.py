@@ -2,90 +2,138 @@
 
 from __future__ import annotations
 
-from itertools import groupby
+from itertools import chain, groupby
 from typing import TYPE_CHECKING
 
+from scaler.app.change_view import NO_ROLLBACK, ChangeView
+from scaler.maintenance.upgrade import recipe
+from scaler.maintenance.upgrade.steps.components import upgrade_in
 from scaler.model.coredns import version_of
-from scaler.model.summaries import host_list, shown
 from scaler.model.upgrade import API_SERVER, MEMBER, project_of
 from scaler.model.versions import minor, release
 from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
-    from scaler.model.inventory import Cluster
+    from scaler.app.change_view import PlannedEdit
+    from scaler.model.inventory import Cluster, Host
     from scaler.model.upgrade import Upgrade
-    from scaler.plan.plan import AnyPlan, StepSpec
-
-_TITLES = {"kubernetes": "Kubernetes"}
+    from scaler.plan.plan import Plan, StepSpec
 
 
-def result(plan: AnyPlan, arrow: str) -> Iterator[str]:
-    """Yield the version of Kubernetes, and each other one that changes; nothing for another change."""
-    upgrade: Upgrade | None = getattr(plan, "upgrade", None)
-    if upgrade is None:
-        return
-    if plan.batches("recovers-upgrade"):
-        yield "the API answers again"
-        return
-    changing = {project_of(name) for each in upgrade.hosts.values() for name in each.components}
-    for project, version in upgrade.versions.items():
-        if project == "kubernetes" or project in changing:
-            before = upgrade.before.get(project, version) if project in changing else version
-            yield f"{_TITLES.get(project, project)} {f' {arrow} '.join(dict.fromkeys((before, version)))}"
-    if upgrade.dns:
-        yield f"CoreDNS {version_of(upgrade.dns.before)} {arrow} {version_of(upgrade.dns.image)}"
+class UpgradeView(ChangeView):
+    """The view of upgrade."""
 
+    plan: Plan
 
-def order(plan: AnyPlan, specs: Sequence[StepSpec]) -> Iterator[str]:
-    """Yield a line for each of the steps ``specs``, which come before those of the nodes."""
-    for step, group in groupby(specs, lambda spec: spec.step):
-        batches, words = [spec.hosts for spec in group], plan.kind.words_for(step)
-        names = shown(host_list(name for batch in batches for name in batch))
-        hosts = names + ", 1 at a time" * (len(batches) > 1)
-        yield words if has_tag(step, "guards-etcd", "writes-versions") else f"{hosts}: {words}"
+    def present_state(self) -> str:
+        """Return the words for a host that has the new versions."""
+        return "up to date"
 
+    def result(self, cluster: Cluster, arrow: str) -> Iterator[str]:
+        """Yield the version of Kubernetes, and each other version that changes."""
+        del cluster
+        upgrade = upgrade_in(self.plan)
+        changing: set[str] = set()
+        for change in upgrade.hosts.values():
+            changing.update(map(project_of, change.components))
+        for project, version in upgrade.versions.items():
+            title = "Kubernetes" if project == "kubernetes" else project
+            before = upgrade.before.get(project, version)
+            if project in changing and before != version:
+                yield f"{title} {before} {arrow} {version}"
+            elif project in changing or project == "kubernetes":
+                yield f"{title} {version}"
+        if upgrade.dns:
+            yield f"CoreDNS {version_of(upgrade.dns.before)} {arrow} {version_of(upgrade.dns.image)}"
 
-def changes(plan: AnyPlan, upgrade: Upgrade, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
-    """Yield each change, after the names of the hosts that get it."""
-    if plan.batches("recovers-upgrade"):
-        yield from _recovery_changes(upgrade, cluster)
-        return
-    hosts = dict[str, list[str]]()
-    for name, each in upgrade.hosts.items():
-        texts = [f"install and restart {', '.join(each.components)}"] if each.components else []
-        for text in (*texts, *(f"write {path}: {lines}" for path, lines in each.files.items())):
-            hosts.setdefault(text, []).append(name)
-    yield from ((names, text) for text, names in hosts.items())
-    if upgrade.dns:
-        yield ["kube-system"], f"replace the pods of Deployment coredns, with the image {upgrade.dns.image}"
-        yield ["this machine"], "write that image to coredns_image in the inventory"
-    if upgrade.digests:
-        yield ["this machine"], f"add {len(upgrade.digests)} published digests to {cluster.settings.binaries_manifest}"
+    def listed_hosts(self) -> list[Host]:
+        """Return the hosts that are upgraded; the steps for CoreDNS and the inventory name a master only formally."""
+        return [host for host in self.plan.hosts if host.name in upgrade_in(self.plan).hosts]
 
+    def order_before_batches(self) -> tuple[list[str], Sequence[StepSpec]]:
+        """Return a line for each step before the first node, and the steps of the nodes."""
+        specs = self.plan.steps
+        count = max((number for number, spec in enumerate(specs, 1) if spec.step in recipe.BEFORE_NODES), default=0)
+        lines = []
+        for step, group in groupby(specs[:count], lambda spec: spec.step):
+            words = self.plan.kind.words_for(step)
+            if has_tag(step, "guards-etcd", "writes-versions"):
+                lines.append(words)
+                continue
+            batches = [spec.hosts for spec in group]
+            pace = ", 1 at a time" if len(batches) > 1 else ""
+            lines.append(f"{self.format_hosts(chain(*batches))}{pace}: {words}")
+        return lines, specs[count:]
 
-def _recovery_changes(upgrade: Upgrade, cluster: Cluster) -> Iterator[tuple[Sequence[str], str]]:
-    for name, change in upgrade.hosts.items():
-        yield [name], f"start {' and '.join(change.components)}; if that fails, restore the previous files"
-    yield [host.name for host in cluster.loadbalancers], "enable each ready master as a backend"
-    hosts = dict.fromkeys(host.name for host in (*cluster.etcd, *cluster.masters, *cluster.working()))
-    yield list(hosts), "continue the upgrade where it is needed, with a second plan"
+    def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:
+        """Add the components and files of each host, CoreDNS, and the manifest."""
+        upgrade = upgrade_in(self.plan)
+        yield from _host_edits(upgrade)
+        if upgrade.dns:
+            yield ["kube-system"], f"replace the pods of Deployment coredns, with the image {upgrade.dns.image}"
+            yield ["this machine"], "write that image to coredns_image in the inventory"
+        if upgrade.digests:
+            manifest = cluster.settings.binaries_manifest
+            yield ["this machine"], f"add {len(upgrade.digests)} published digests to {manifest}"
+        yield from common
 
-
-def rollback(plan: AnyPlan, upgrade: Upgrade) -> str:
-    """Return what a failure leaves, and after which step only a restore goes back."""
-    if plan.batches("recovers-upgrade"):
-        return "Rollback: none; after a failure, run the same command again"
-    if upgrade.dns and not upgrade.hosts:
-        return "Rollback: CoreDNS gets its previous image back if the new pods do not get Ready"
-    text = "Rollback: a host that fails gets its previous files back, and the run stops; upgraded components stay"
-    members, masters = upgrade.with_any(MEMBER), upgrade.with_any(API_SERVER)
-    etcd, kubernetes = upgrade.versions["etcd"], upgrade.versions["kubernetes"]
-    if members and minor(upgrade.before.get("etcd", etcd)) < minor(etcd):
-        point = f"etcd {release(etcd)} has started on {members[-1]}"
-    elif masters and minor(upgrade.before.get("kubernetes", kubernetes)) < minor(kubernetes):
-        point = f"the API server of {release(kubernetes)} serves on {masters[0]}"
-    else:
+    def rollback(self) -> str:
+        """Return what a failure leaves, and after which step only a restore goes back."""
+        upgrade = upgrade_in(self.plan)
+        if upgrade.dns and not upgrade.hosts:
+            return "CoreDNS gets its previous image back if the new pods do not get Ready"
+        text = "a host that fails gets its previous files back, and the run stops; upgraded components stay"
+        if point := _point_of_no_return(upgrade):
+            text += f". Once {point}, only a restore of the snapshot goes back"
         return text
-    return f"{text}. Once {point}, only a restore of the snapshot goes back"
+
+
+class RecoveryView(ChangeView):
+    """The view of the run that brings the API back after an interrupted upgrade."""
+
+    plan: Plan
+
+    def result(self, cluster: Cluster, arrow: str) -> Iterator[str]:
+        """Yield the goal of the run."""
+        del cluster, arrow
+        yield "the API answers again"
+
+    def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:
+        """Add the components that start, and the hosts that the upgrade may change afterwards."""
+        for name, change in upgrade_in(self.plan).hosts.items():
+            yield [name], f"start {' and '.join(change.components)}; if that fails, restore the previous files"
+        yield [host.name for host in cluster.loadbalancers], "enable each ready master as a backend"
+        hosts = dict.fromkeys(host.name for host in (*cluster.etcd, *cluster.masters, *cluster.working()))
+        yield list(hosts), "continue the upgrade where it is needed, with a second plan"
+        yield from common
+
+    def rollback(self) -> str:
+        """Return that no step is undone."""
+        return NO_ROLLBACK
+
+
+def _host_edits(upgrade: Upgrade) -> Iterator[PlannedEdit]:
+    """Yield the components that are installed and the files that are written, each with all its hosts."""
+    hosts_by_text: dict[str, list[str]] = {}
+    for name, change in upgrade.hosts.items():
+        if change.components:
+            hosts_by_text.setdefault(f"install and restart {', '.join(change.components)}", []).append(name)
+        for path, lines in change.files.items():
+            hosts_by_text.setdefault(f"write {path}: {lines}", []).append(name)
+    for text, names in hosts_by_text.items():
+        yield names, text
+
+
+def _point_of_no_return(upgrade: Upgrade) -> str:
+    """Return the moment from which etcd's data is that of a new minor; empty if no minor changes."""
+    members = upgrade.with_any(MEMBER)
+    etcd = upgrade.versions["etcd"]
+    if members and minor(upgrade.before.get("etcd", etcd)) < minor(etcd):
+        return f"etcd {release(etcd)} has started on {members[-1]}"
+    masters = upgrade.with_any(API_SERVER)
+    kubernetes = upgrade.versions["kubernetes"]
+    if masters and minor(upgrade.before.get("kubernetes", kubernetes)) < minor(kubernetes):
+        return f"the API server of {release(kubernetes)} serves on {masters[0]}"
+    return ""

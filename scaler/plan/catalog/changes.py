@@ -40,6 +40,14 @@ class ChangeEntry(NamedTuple):
     result: str = ""
     # Words in the plan that differ from the words in the catalog of steps.
     words: Mapping[str, str] = {}
+    # Likewise for the phases of steps.
+    phases: Mapping[str, str] = {}
+    # The next three name code, as ``replan`` does. The class with the change's own parts of the plan and the result:
+    view: str = "app.change_view:ChangeView"
+    # The function that returns the InventoryEdits for --commit, if the change edits more than the groups of hosts.
+    inventory_edits: str | None = None
+    # If only the run's snapshot of etcd leads back: the function that returns the versions that this snapshot needs.
+    snapshot_versions: str | None = None
     # For maintenance: what a host needs if the run is given up. A second text is for hosts of the control plane.
     abandon_advice: tuple[str, ...] = ()
     # Its hosts get new certificates. That cannot wait, so stale backends of a load balancer only cause a warning.
@@ -55,6 +63,10 @@ class ChangeEntry(NamedTuple):
     def words_for(self, step: str) -> str:
         """Return the words that name ``step`` in the plan of this change; empty if the short plan leaves it out."""
         return self.words.get(step, STEPS[step].words)
+
+    def phase_of(self, step: str) -> str:
+        """Return the phase of ``step`` in the plan of this change."""
+        return self.phases.get(step, STEPS[step].phase)
 
 
 _DRAIN = {"pods_start", "hooks_before_drain", "nodes_drained", "hooks_after_drain"}
@@ -182,6 +194,8 @@ HOST_CHANGES = {
         group="masters",
         join_steps=_ADD_MASTER,
         steps={*_REPAIR_LISTS, *_REJOIN_NODE},
+        words={"balancers_added": "set up the load balancer"},
+        phases={"balancers_added": "Finish"},
     ),
     "remove-master": ChangeEntry(
         "membership",
@@ -199,6 +213,8 @@ HOST_CHANGES = {
         group="masters",
         join_steps=_ADD_MASTER,
         leave_steps=_REMOVE_MASTER,
+        words={"balancers_added": "set up the load balancer"},
+        phases={"balancers_added": "Finish"},
     ),
     "add-etcd": ChangeEntry(
         "membership",
@@ -237,6 +253,7 @@ HOST_CHANGES = {
     "reboot": ChangeEntry(
         "maintenance",
         replan="maintenance.reboot.planning:replan",
+        view="maintenance.reboot.view:RebootView",
         rollback_by="undo",
         fields={"drain", "seen", "reboot"},
         steps={
@@ -264,6 +281,9 @@ HOST_CHANGES = {
     "upgrade": ChangeEntry(
         "maintenance",
         replan="maintenance.upgrade.planning:replan",
+        view="maintenance.upgrade.view:UpgradeView",
+        inventory_edits="maintenance.upgrade.inventory:edits",
+        snapshot_versions="maintenance.upgrade.steps.snapshot:minors_before_upgrade",
         rollback_by=None,
         fields={"drain", "seen", "upgrade"},
         steps={
@@ -292,6 +312,8 @@ HOST_CHANGES = {
         "in-place",
         replan=None,
         rollback_by=None,
+        view="maintenance.upgrade.view:RecoveryView",
+        inventory_edits="maintenance.upgrade.inventory:edits",
         fields={"upgrade"},
         steps={"upgrade_recovered"},
         result="recovered",
@@ -308,6 +330,7 @@ HOST_CHANGES = {
     "certs renew": ChangeEntry(
         "maintenance",
         replan="maintenance.certs.planning:replan",
+        view="maintenance.certs.view:RenewalView",
         rollback_by="undo",
         fields={"renewal"},
         steps={
@@ -328,6 +351,7 @@ HOST_CHANGES = {
     "defrag": ChangeEntry(
         "in-place",
         replan="maintenance.defrag.planning:replan",
+        view="maintenance.defrag.view:DefragView",
         rollback_by=None,
         fields=(),
         steps={"etcd_snapshot", "etcd_compacted", "member_defragmented", "alarm_disarmed", "lease_taken"},
@@ -338,6 +362,8 @@ HOST_CHANGES = {
     "set-endpoint": ChangeEntry(
         "maintenance",
         replan="maintenance.endpoint.planning:replan",
+        view="maintenance.endpoint.view:EndpointView",
+        inventory_edits="maintenance.endpoint.inventory:edits",
         rollback_by="undo",
         fields={"endpoint"},
         steps={
@@ -357,6 +383,7 @@ HOST_CHANGES = {
     "restore": ChangeEntry(
         "maintenance",
         replan="maintenance.restore.planning:replan",
+        view="maintenance.restore.view:RestoreView",
         rollback_by=None,
         fields={"endpoint_moves", "entries"},
         steps={

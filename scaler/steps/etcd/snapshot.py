@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.facts import snapshots
 from scaler.gateways.local.files import sha256
 from scaler.model.etcd import MemberStatus
-from scaler.model.upgrade import API_SERVER
-from scaler.model.versions import parts, reached, release
 from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
@@ -34,7 +33,8 @@ def save(
     before_upgrade_from: str = "",
 ) -> SnapshotStatus:
     """Save a snapshot with its record; raises StepError, and keeps no file, if it is older than etcd was before."""
-    newest = max(etcd.status(etcd.members()).values(), key=lambda each: each.header.revision, default=MemberStatus())
+    statuses = etcd.status(etcd.members()).values()
+    newest = max(statuses, key=lambda status: status.header.revision, default=MemberStatus())
     try:
         saved = etcd.snapshot(target, progress)
     except BaseException:
@@ -72,31 +72,24 @@ class SnapshotSaved(NoUndo):
         directory = context.snapshots
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
-        minors = _minors_before_upgrade(context)
+        minors = _needed_versions(context)
         saved = save(
             context.etcd, context.cluster.name, target, context.clock.now(), context.say, before_upgrade_from=minors
         )
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
-        if context.plan.upgrade:
+        if context.plan.kind.snapshot_versions:
+            # This snapshot is the only way back, so the result names it.
             context.measures["snapshot"] = str(target)
         snapshots.rotate(directory.glob("etcd-*.db"), target, context.cluster.settings.etcd_snapshots)
         return {}
 
 
-def _minors_before_upgrade(context: StepContext) -> str:
-    """Return the present minors of Kubernetes and etcd, if the run is about to leave one of them for good."""
-    upgrade = context.plan.upgrade
-    if upgrade is None:
+def _needed_versions(context: StepContext) -> str:
+    """Return the versions that a restore of the run's snapshot needs; empty if the run does not leave them."""
+    if context.plan.kind.snapshot_versions is None:
         return ""
-    kubernetes, etcd = upgrade.versions["kubernetes"], upgrade.versions["etcd"]
-    # Once one API server is upgraded, the data is that of the new minor.
-    if len(upgrade.with_any(API_SERVER)) == len(context.cluster.masters):
-        kubernetes = context.kube.version()
-    members = context.etcd.status(context.etcd.members()).values()
-    etcd = min((member.version for member in members), key=parts, default=etcd)
-    if reached(kubernetes, upgrade.versions["kubernetes"]) and reached(etcd, upgrade.versions["etcd"]):
-        return ""
-    return f"kubernetes={release(kubernetes)},etcd={release(etcd)}"
+    read_versions: Callable[[StepContext], str] = resolve_name(f"scaler.{context.plan.kind.snapshot_versions}")
+    return read_versions(context)
 
 
 SNAPSHOT_ETCD = SnapshotSaved()

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.gateways.ssh import SshResult
-from scaler.maintenance.reboot import facts as boot
+from scaler.maintenance.reboot import facts
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.control_plane import APISERVER, KEEPALIVED
 from tests.fakes.controllers import Controllers
@@ -114,7 +114,7 @@ def test_a_reboot_that_is_an_outage_is_refused_or_left_out(fleet_of: Fleet, shap
 
 def test_the_host_on_which_scaler_runs_is_never_rebooted(fleet_of: Fleet) -> None:
     fleet = fleet_of()
-    fleet.facts["w2"] = {"boot_id": boot.BOOT_ID.read_text().strip()}
+    fleet.facts["w2"] = {"boot_id": facts.BOOT_ID.read_text().strip()}
     assert reboot("w2")["exit_code"] == 5
     assert (reboot("--all")["exit_code"], fleet.log) == (0, ["w1", "w3"])
 

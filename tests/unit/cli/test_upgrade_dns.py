@@ -70,6 +70,12 @@ def dns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Dns:
     return Dns(cluster)
 
 
+@pytest.mark.usefixtures("dns")
+def test_a_plan_for_coredns_alone_lists_no_host() -> None:
+    assert "host m1" not in printed("--to", OLD)
+    assert "host m1" in printed("--to", PATCH)
+
+
 def test_coredns_gets_the_usual_image_and_keeps_what_was_edited(dns: Dns) -> None:
     dns.deployment["spec"]["replicas"] = 3
     dns.container["resources"]["limits"]["memory"] = "1Gi"

@@ -16,6 +16,7 @@ from pydantic import BaseModel
 
 import scaler
 from scaler import steps
+from scaler.app.change_view import ChangeView
 from scaler.cli.output import plan_view
 from scaler.engine import history
 from scaler.engine.events import Event
@@ -77,10 +78,12 @@ def test_each_resumable_change_has_an_example_plan_that_is_declared() -> None:
 
 def test_each_change_is_complete() -> None:
     for change in CHANGES:
-        assert change.replan is None or callable(resolve_name(f"scaler.{change.replan}"))
+        for function in (change.replan, change.inventory_edits, change.snapshot_versions):
+            assert function is None or callable(resolve_name(f"scaler.{function}"))
+        assert issubclass(resolve_name(f"scaler.{change.view}"), ChangeView)
         assert bool(change.group) is bool(change.join_steps or change.leave_steps)
         assert bool(change.abandon_advice) is (change.effect == "maintenance")
-        assert set(change.words) <= change.all_steps
+        assert {*change.words, *change.phases} <= change.all_steps
 
 
 def test_each_action_that_makes_a_run_has_a_change() -> None:
@@ -101,13 +104,14 @@ def test_only_the_catalog_and_the_recipes_name_steps() -> None:
     assert {name: found for name, text in sources("(?!plan/catalog|.*recipe)") if (found := quoted.findall(text))} == {}
 
 
-def test_engine_jobs_and_output_compare_no_name_of_a_change() -> None:
+def test_shared_code_compares_no_name_of_a_change() -> None:
     named = re.compile(
         rf"\b(plan|run|self)\.change\b|'({'|'.join(CHANGE_NAMES)})'|\b(ROLLBACK|ABANDON|CHANGE|REPAIR)\b"
     )
     comparisons = [
         f"{name}: {ast.unparse(node)}"
-        for name, text in sources("engine/|jobs/|cli/output/")
+        # A replacement looks for its own earlier runs.
+        for name, text in sources(r"engine/|jobs/|cli/output/|steps/|app/(?!\w+/replace\.py)")
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.Compare | ast.MatchValue) and named.search(ast.unparse(node))
     ]

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from scaler.maintenance.reboot import recipe as reboot
+from scaler.maintenance.reboot import recipe
 from scaler.model.inventory import Host
 from scaler.plan.digest import IGNORED, digest_of
 from scaler.plan.plan import Plan, Reboots
@@ -59,8 +59,8 @@ def test_addresses_hooks_variables_and_versions_count(other: dict[str, Any]) -> 
 
 def test_batches_that_pods_split_do_not_count_but_a_missing_drain_does() -> None:
     def of_reboot(*batches: str, ready: str = "abc") -> str:
-        cluster, states, how = examples.cluster(), reboot.RebootStates("abc", ready, ()), Reboots(max_unavailable=3)
-        steps = tuple(spec for batch in batches for spec in reboot.steps(cluster, batch, states, how))
+        cluster, states, how = examples.cluster(), recipe.RebootStates("abc", ready, ()), Reboots(max_unavailable=3)
+        steps = tuple(spec for batch in batches for spec in recipe.steps(cluster, batch, states, how))
         return digest_of(cluster, Plan(change="reboot", cluster="prod", hosts=(), steps=steps, reboot=how))
 
     assert of_reboot("abc") == of_reboot("ac", "b") != of_reboot("abc", ready="ab")

@@ -6,7 +6,7 @@ import shlex
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError
-from scaler.maintenance.restore import replacement as restore_data
+from scaler.maintenance.restore import replacement
 from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ def must_be_replaceable(
 ) -> None:
     """Raise GuardError if ``restore`` must not replace the data of one of ``members``."""
     source = restore.source if restore.way == "survivor" else ""
-    protected = restore_data.protected(members, len(cluster.etcd), names_file=names_file, source=source)
+    protected = replacement.protected(members, len(cluster.etcd), names_file=names_file, source=source)
     if not protected:
         return
     hint = "if that data is wrong, stop etcd there and restore again; to see the members: scaler status"

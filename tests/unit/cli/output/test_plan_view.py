@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import sys
 from datetime import date
 from types import SimpleNamespace
@@ -83,6 +84,24 @@ def test_add_master_fits_on_one_screen(planned: Show) -> None:
     assert "/etc/haproxy/haproxy.cfg" in line_with(output, "lb1, lb2:")
     assert "restart the API server" in line_with(output, "m1:")
     assert steps.find("member_promoted").title in line_with(output, "Rollback:")
+
+
+def test_no_two_phases_of_an_adopted_master_have_the_same_label(shown: Show) -> None:
+    names = (
+        "master_staged nodes_registered etcd_snapshot member_promoted nodes_opened "
+        "sets_equal balancers_added inventory_written"
+    )
+    specs = tuple(StepSpec(step=name, hosts=("m2",)) for name in names.split())
+    plan = Plan(change="add-master", cluster="prod", hosts=(host("m2", 12),), steps=specs, adds_to="masters")
+    labels = re.findall(r"\d\. (.*?):", shown(plan, cluster()))
+    assert labels == [
+        "Prepare",
+        "Join the node",
+        "Prepare, continued",
+        "Join etcd",
+        "Join the node, continued",
+        "Finish",
+    ]
 
 
 def test_verbose_has_every_step_and_its_description(planned: Show) -> None:

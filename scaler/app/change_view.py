@@ -1,0 +1,110 @@
+"""The parts of a printed plan, and of a result, that a change can describe in its own way."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, Any
+
+from scaler.model.summaries import host_list, shown
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+
+    from scaler.engine.run import Outcome
+    from scaler.model.inventory import Cluster, Subject
+    from scaler.plan.plan import AnyPlan, StepSpec
+
+
+# The names of hosts, and the text that says what changes on them.
+PlannedEdit = tuple[Sequence[str], str]
+NO_ROLLBACK = "none; after a failure, run the same command again"
+
+
+class ChangeView:
+    """The view of most changes; the catalog of changes names a subclass for the others.
+
+    The methods are in the order of the printed plan. Where one returns None, the text is derived from the steps.
+    """
+
+    def __init__(self, plan: AnyPlan, *, verbose: bool = False) -> None:
+        self.plan = plan
+        self.verbose = verbose
+
+    def format_hosts(self, names: Iterable[str]) -> str:
+        """Return the host ``names`` as text; a long list is shortened unless the view is verbose."""
+        return shown(host_list(names), verbose=self.verbose)
+
+    def present_state(self) -> str:
+        """Return the word for a host that needs no change, as in "n1 is absent already"."""
+        if self.plan.removes_from:
+            return "absent"
+        return self.plan.kind.result or "there"
+
+    def result(self, cluster: Cluster, arrow: str) -> Iterable[str] | None:
+        """Return the parts of the line "Result"; ``arrow`` stands between an old and a new value."""
+        del cluster, arrow
+        return None
+
+    def listed_hosts(self) -> Sequence[Subject]:
+        """Return the hosts that are listed below the result."""
+        return self.plan.hosts
+
+    def roles(self) -> Mapping[str, str] | None:
+        """Return the remark after each listed host, by the host's name."""
+        return None
+
+    def details(self) -> Iterable[str]:
+        """Return the lines before the warnings; an empty plan prints them too."""
+        return ()
+
+    def hosts_in_warnings(self) -> Collection[str]:
+        """Return the names of the hosts whose similar warnings are folded into one."""
+        return {host.name for host in self.plan.hosts}
+
+    def notes(self) -> Iterable[str]:
+        """Return the lines about losses, which follow the warnings."""
+        return ()
+
+    def phases(self) -> Iterable[str] | None:
+        """Return the summary of the steps, with a line for each phase."""
+        return None
+
+    def order_before_batches(self) -> tuple[list[str], Sequence[StepSpec]]:
+        """For a rolling change, return the lines for the steps before the first batch, and the remaining steps."""
+        return [], self.plan.steps
+
+    def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterable[PlannedEdit]:
+        """Return all changes on existing hosts; ``common`` are the changes by steps that several commands share."""
+        del cluster
+        return common
+
+    def effects(self, edits: Sequence[str]) -> Iterable[str]:
+        """Return the section that follows the steps; ``edits`` has a line for each change on existing hosts."""
+        return section("Changes on existing hosts:", edits)
+
+    def rollback(self) -> str | None:
+        """Return the text of the line "Rollback"."""
+        return None
+
+    def result_data(self, outcome: Outcome | None) -> dict[str, Any]:
+        """Return the change's own keys of the JSON result; ``outcome`` is None if nothing was run."""
+        del outcome
+        return {}
+
+
+def view_of(plan: AnyPlan, *, verbose: bool = False) -> ChangeView:
+    """Return the view that the catalog names for the change of ``plan``."""
+    view_class: type[ChangeView] = resolve_name(f"scaler.{plan.kind.view}")
+    return view_class(plan, verbose=verbose)
+
+
+def section(title: str, lines: Iterable[str]) -> list[str]:
+    """Return ``title`` with the indented ``lines`` below it; nothing if there are no lines."""
+    indented = [f"  {line}" for line in lines]
+    return [title, *indented] if indented else []
+
+
+def format_count(number: int, noun: str) -> str:
+    """Return the number with its noun: "1 host", "2 hosts"."""
+    return f"1 {noun}" if number == 1 else f"{number} {noun}s"

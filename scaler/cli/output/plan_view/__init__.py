@@ -1,0 +1,143 @@
+"""Print a plan: its result, warnings, phases, the changes on existing hosts, and until when it is rolled back."""
+
+from __future__ import annotations
+
+from itertools import groupby
+from typing import TYPE_CHECKING
+
+from scaler import steps
+from scaler.app.change_view import section, view_of
+from scaler.cli.output.console import out, paragraph
+from scaler.cli.output.plan_view import notes, phases, result, rollback
+from scaler.cli.output.plan_view.edits import changed_hosts
+from scaler.engine.undo import has_undo
+from scaler.model.inventory import Cluster
+from scaler.model.summaries import by_host, by_named_host, shown
+from scaler.plan import candidates
+from scaler.plan.plan import Plan
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from scaler.app.change_view import ChangeView, PlannedEdit
+    from scaler.app.runs.rollback import PreparedRollback
+    from scaler.model.clouds import CloudCluster
+    from scaler.plan.plan import AnyPlan, StepSpec
+
+
+__all__ = ["changed_hosts", "show", "show_rollback"]
+
+
+def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
+    """Print ``plan`` to standard output; with ``verbose``, each step in place of the phases, and every host."""
+    view = view_of(plan, verbose=verbose)
+    _show_present(view)
+    if not plan.empty:
+        _show_heading(view, cluster)
+    _print(view.details())
+    _show_warnings(view)
+    if plan.empty:
+        return
+
+    _print(notes.risks(view), "yellow")
+    _print(section("Inherited labels and taints:", notes.inherited_marks(view)))
+    _print(phases.all_steps(plan, cluster) if verbose else phases.summary(view))
+    _print(section("Preparation, which is not rolled back:", notes.preparations(view)))
+    if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
+        edits = changed_hosts(plan, plan.steps, cluster)
+        _print(view.effects(_edit_lines(view, edits)))
+        _print(notes.file_sources(plan, cluster))
+    _show_limits(plan)
+    _print(rollback.describe(view))
+
+
+def _show_present(view: ChangeView) -> None:
+    """Print the requested hosts that are in the wanted state already; some of them still get steps, as a repair."""
+    planned = {host.name for host in view.plan.hosts}
+    for has_steps, group in groupby(view.plan.present, lambda name: name in planned):
+        names = list(group)
+        verb = "is" if len(names) == 1 else "are"
+        ending = "" if has_steps else ": nothing to do"
+        out().print(f"{view.format_hosts(names)} {verb} {view.present_state()} already{ending}")
+
+
+def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster) -> None:
+    """Print the plan's title, its result and its hosts."""
+    plan = view.plan
+    title = f"Plan: {plan.change} on cluster {plan.cluster}"
+    if plan.resumes:
+        title += f", the rest of run {plan.resumes}"
+    if plan.rolls_back:
+        title += f", of run {plan.rolls_back}"
+    console = out()
+    console.print(title, style="bold")
+    if not isinstance(cluster, Cluster):
+        paragraph(console, f"Cloud: {cluster.location}")
+    arrow = "->" if console.options.ascii_only else "→"
+    summary = ", ".join(result.describe(view, cluster, arrow))
+    if summary:
+        paragraph(console, f"Result: {summary}", "bold")
+    _print(result.host_lines(view))
+
+
+def _show_warnings(view: ChangeView) -> None:
+    """Print the plan's warnings; similar warnings about many hosts are folded."""
+    warnings = [f"warning: {warning}" for warning in view.plan.warnings]
+    folded = by_named_host(warnings, view.hosts_in_warnings())
+    _print(shown(folded, verbose=view.verbose).splitlines(), "yellow")
+
+
+def _show_limits(plan: AnyPlan) -> None:
+    """Print the things that the run leaves unchanged, and the changes that later runs of the command may make."""
+    later_changes = plan.candidates if isinstance(plan, Plan) else {}
+    if plan.untouched:
+        label = "Not changed by this run" if later_changes else "Not changed"
+        _print([f"{label}: {plan.untouched}"])
+    title = "This command may make these changes in further runs, without a prompt:"
+    _print(section(title, candidates.describe(later_changes)))
+
+
+def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool = False) -> None:
+    """Print the steps that a rollback will undo, in order, and the hosts that it will not change."""
+    view = view_of(prepared.plan, verbose=verbose)
+    out().print(f"Plan: roll back run {prepared.run.name} on cluster {prepared.plan.cluster}", style="bold")
+    _print(f"  also roll back run {run}, which this run continued" for run in prepared.earlier)
+    _print(_undo_lines(view, prepared))
+    kept = by_host((name, f"host {name} is not changed: {why}") for name, why in prepared.keeps.items())
+    for line in shown(kept, verbose=verbose).splitlines():
+        paragraph(out(), f"  {line}", "yellow")
+    for warning in prepared.plan.warnings:
+        paragraph(out(), f"warning: {warning}", "yellow")
+    edits = changed_hosts(prepared.undone_plan, _undone_steps(prepared), cluster)
+    _print(section("Changes on existing hosts that are undone:", _edit_lines(view, edits)))
+
+
+def _undo_lines(view: ChangeView, prepared: PreparedRollback) -> Iterator[str]:
+    """Yield the titles of the steps to undo, the last step first; hosts with the same steps share a line."""
+    hosts_by_steps: dict[tuple[str, ...], list[str]] = {}
+    for host in prepared.rolled_back:
+        begun = reversed(prepared.begun[host.name])
+        listed_steps = tuple(step for step in begun if view.verbose or has_undo([step]))
+        hosts_by_steps.setdefault(listed_steps, []).append(host.display_name)
+    for listed_steps, names in hosts_by_steps.items():
+        titles = "; ".join(steps.find(step).title for step in listed_steps) or "nothing: no step changed it"
+        yield f"  {view.format_hosts(names)}: roll back {titles}"
+
+
+def _undone_steps(prepared: PreparedRollback) -> list[StepSpec]:
+    """Return the steps of the run that the rollback undoes on any host, except for restarts of API servers."""
+    undone: set[str] = set()
+    for host in prepared.rolled_back:
+        undone.update(step for step in prepared.begun[host.name] if has_undo([step]))
+    return [spec for spec in prepared.undone_plan.steps if spec.step in undone and not spec.has("restarts-api-servers")]
+
+
+def _edit_lines(view: ChangeView, edits: Iterable[PlannedEdit]) -> list[str]:
+    """Return a line "HOSTS: CHANGE" for each of ``edits``."""
+    return [f"{view.format_hosts(names)}: {text}" for names, text in edits]
+
+
+def _print(lines: Iterable[str], style: str = "") -> None:
+    console = out()
+    for line in lines:
+        paragraph(console, line, style)

@@ -1,0 +1,114 @@
+"""Describe the risks of a plan, and what its new hosts get beside their installation."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.cli.output import replacement_view
+from scaler.model.node_marks import Marks
+from scaler.plan import pods
+from scaler.plan.plan import FromModel, Plan
+from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.recipes import prepare_hosts
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.app.change_view import ChangeView
+    from scaler.model.inventory import Cluster
+    from scaler.plan.plan import AnyPlan
+
+
+# A reviewer must see these options, even if no pod needs them yet.
+_RISKY_OPTIONS = ("force", "delete_emptydir_data", "allow_pending", "keep_cordon", "allow_untested")
+
+
+def risks(view: ChangeView) -> Iterator[str]:
+    """Yield the plan's losses and surprises; unlike lists of hosts, they are never shortened."""
+    plan = view.plan
+    if options := _risky_options(plan):
+        yield f"Options: {', '.join(options)}"
+    yield from view.notes()
+    at_risk = [pod for pod in plan.pods if not pod.stays and _is_at_risk(pod)]
+    if at_risk:
+        yield "Pods that are lost, lose data, or may not start again:"
+        for line in pods.as_lines(at_risk):
+            yield f"  {line}"
+    if isinstance(plan, PoolPlan):
+        yield from _pool_notes(plan)
+    if isinstance(plan, Plan) and plan.from_model:
+        yield from _model_notes(plan.from_model)
+
+
+def _risky_options(plan: AnyPlan) -> list[str]:
+    """Return the options with which the user accepts a loss, as on the command line."""
+    values = plan.drain.model_dump() if plan.drain else {}
+    values["allow_untested"] = plan.allow_untested
+    return ["--" + name.replace("_", "-") for name in _RISKY_OPTIONS if values.get(name)]
+
+
+def _is_at_risk(pod: pods.Leaving) -> bool:
+    """Return whether an evicted pod is lost, loses data or work, or may not start on another node."""
+    if not pod.starts_elsewhere:
+        return True
+    loses_data = pod.loses or pod.on_host
+    loses_work = pod.owner.startswith("Job/")
+    may_not_move = pod.tight or pod.reason or pod.tolerates_cordon
+    return bool(loses_data or loses_work or may_not_move)
+
+
+def _pool_notes(plan: PoolPlan) -> Iterator[str]:
+    """Yield the notes on a change of a managed cluster."""
+    wants = plan.wants
+    if wants.replacement:
+        yield from replacement_view.notes(plan, wants.replacement)
+    if wants.spec and wants.spec.differences:
+        yield f"note: the new pool gets {wants.spec.differences}"
+    if wants.provider_picks:
+        yield "note: the cloud chooses which nodes it terminates, and scaler does not drain them"
+
+
+def _model_notes(source: FromModel) -> Iterator[str]:
+    """Yield the notes on nodes that are built from the worker model of an adopted cluster."""
+    if source.model.kubelet.serving or source.model.kube_proxy:
+        yield f"note: not all certificates of new nodes rotate; before {source.expires}, run: scaler certs renew"
+    if source.cordoned:
+        yield f"note: new nodes stay cordoned, as {source.compared} is"
+
+
+def inherited_marks(view: ChangeView) -> Iterator[str]:
+    """Yield the labels and taints that joining nodes get from the node that they replace, or have kept on standby."""
+    plan = view.plan
+    if not isinstance(plan, Plan):
+        return
+    hosts_by_text: dict[str, list[str]] = {}
+    for host in plan.joining:
+        marks = plan.marks.get(host.name, Marks())
+        if labels := Marks(labels=marks.labels).words:
+            hosts_by_text.setdefault("labels " + ", ".join(labels), []).append(host.name)
+        if taints := Marks(taints=marks.taints).words:
+            hosts_by_text.setdefault("taints " + ", ".join(taints), []).append(host.name)
+    for text, names in hosts_by_text.items():
+        yield f"{view.format_hosts(names)}: {text}"
+
+
+def preparations(view: ChangeView) -> Iterator[str]:
+    """Yield a line for the hosts that get the same preparation."""
+    hosts_by_text: dict[str, list[str]] = {}
+    for name, preparation in prepare_hosts.planned(view.plan).items():
+        text = preparation.text if preparation else "after its boot, turn swap off and install packages, if needed"
+        hosts_by_text.setdefault(text, []).append(name)
+    for text, names in hosts_by_text.items():
+        yield f"{view.format_hosts(names)}: {text}"
+
+
+def file_sources(plan: Plan, cluster: Cluster) -> Iterator[str]:
+    """Yield the line that says which hosts serve binaries and images to the new hosts, if any do."""
+    installed = plan.hosts_of("adds-node", "installs-member", "prefetches")
+    downloading = [name for name in installed if not plan.keeps_files(name)]
+    sources = list(plan.file_sources.values())
+    if len(downloading) > 1:
+        sources.append("each other")
+    if sources and cluster.settings.peer_transfer:
+        port = cluster.settings.peer_transfer_port
+        yield f"New hosts download missing binaries and images from {' and '.join(sources)} (port {port})"

@@ -1,0 +1,153 @@
+"""Describe the result of a plan: the numbers that it changes, and its hosts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app.change_view import format_count
+from scaler.cli.output import replacement_view
+from scaler.model.inventory import Cluster
+from scaler.model.summaries import FEW
+from scaler.plan.plan import Plan
+from scaler.plan.pool_plan import PoolPlan
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from scaler.app.change_view import ChangeView
+    from scaler.model.clouds import CloudCluster
+    from scaler.plan.plan import AnyPlan
+    from scaler.plan.standby import Sizing
+
+
+def describe(view: ChangeView, cluster: Cluster | CloudCluster, arrow: str) -> Iterable[str]:
+    """Return the parts of the line "Result", such as "workers 2 → 3"."""
+    plan = view.plan
+    if isinstance(plan, PoolPlan):
+        return _pool_counts(plan, arrow)
+    if not (isinstance(plan, Plan) and isinstance(cluster, Cluster)):
+        return ()
+    parts = view.result(cluster, arrow)
+    return _host_counts(plan, cluster, arrow) if parts is None else parts
+
+
+def _host_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
+    """Yield each number of hosts that the plan changes, before and after."""
+    if plan.creates_cluster:
+        yield f"masters 0 {arrow} 1, etcd members 0 {arrow} 1"
+    elif plan.sizing:
+        yield _requested_worker_count(plan, plan.sizing, arrow)
+    elif plan.kind.group == "loadbalancers":
+        yield _balancer_count(plan, cluster, arrow)
+    elif plan.removes_from or plan.adds_to:
+        yield from _group_counts(plan, cluster, arrow)
+        yield from _promoted_worker_count(plan, cluster, arrow)
+        if _changes_balancer_hosts(plan, cluster):
+            yield _balancer_count(plan, cluster, arrow)
+    elif plan.is_rolling:
+        state = plan.result or "changed"
+        yield f"{format_count(len(plan.hosts), 'host')} {state}"
+    else:
+        yield "no host joins or leaves"
+
+
+def _requested_worker_count(plan: Plan, sizing: Sizing, arrow: str) -> str:
+    """Return the number of workers before and after a plan whose hosts scaler has chosen."""
+    leaving = len(plan.leaving)
+    joining = len(plan.hosts) - leaving
+    label = f"workers of pool {sizing.pool}" if sizing.pool else "workers"
+    return f"{label} {sizing.before} {arrow} {sizing.before + joining - leaving}"
+
+
+def _group_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
+    """Yield the size before and after of each group that hosts join or leave."""
+    leaving = {host.name for host in plan.leaving}
+    joining = {host.name for host in plan.hosts} - leaving
+    hosts_by_group = {"workers": cluster.working(), "masters": cluster.masters, "etcd": cluster.etcd}
+    for group in _changed_groups(plan, cluster):
+        # The inventory may already list a joining host, or no longer list a leaving one.
+        before = {host.name for host in hosts_by_group[group]} - joining
+        if group == plan.removes_from:
+            before |= leaving
+        after = (before - leaving) | joining
+        label = "etcd members" if group == "etcd" else group
+        yield f"{label} {len(before)} {arrow} {len(after)}"
+
+
+def _changed_groups(plan: Plan, cluster: Cluster) -> list[str]:
+    """Return the groups that hosts join or leave; without the API, only etcd is changed."""
+    if plan.without_api:
+        return ["etcd"]
+    group = plan.removes_from or plan.adds_to
+    if group == "masters" and cluster.own_etcd:
+        return ["masters", "etcd"]
+    return [group]
+
+
+def _promoted_worker_count(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
+    """Yield the number of workers before and after, if workers become masters."""
+    workers = {host.name for host in cluster.working()}
+    staying = workers - {host.name for host in plan.joining}
+    if plan.adds_to == "masters" and staying != workers:
+        yield f"workers {len(workers)} {arrow} {len(staying)}"
+
+
+def _changes_balancer_hosts(plan: Plan, cluster: Cluster) -> bool:
+    """Return whether a master that joins or leaves is a load balancer too."""
+    if plan.batches("adds-balancer"):
+        return True
+    if plan.removes_from != "masters" or plan.without_api:
+        return False
+    leaving = {host.name for host in plan.leaving}
+    return any(host.name in leaving for host in cluster.loadbalancers)
+
+
+def _balancer_count(plan: Plan, cluster: Cluster, arrow: str) -> str:
+    """Return the number of load balancers before and after the plan."""
+    before = {host.name for host in cluster.loadbalancers}
+    leaving = {host.name for host in plan.leaving}
+    after = before.union(plan.hosts_of("adds-balancer")) - leaving
+    return f"load balancers {len(before)} {arrow} {len(after)}"
+
+
+def _pool_counts(plan: PoolPlan, arrow: str) -> Iterator[str]:
+    """Yield each size and limit of a managed cluster that the plan changes."""
+    wants = plan.wants
+    if wants.replacement:
+        yield replacement_view.result(plan, wants.replacement, arrow)
+        return
+    if wants.masters is not None:
+        yield f"masters {wants.before} {arrow} {wants.masters}"
+    for subject in plan.hosts:
+        if subject.what == "pool" and wants.size is not None:
+            yield f"nodes of pool {subject.name} {wants.before} {arrow} {wants.size}"
+    for pool, size in wants.sizes.items():
+        yield f"nodes of pool {wants.name_of(pool)} {wants.size_before_removal(pool)} {arrow} {size}"
+    if limits := wants.autoscaling:
+        yield "autoscaling off" if wants.autoscaler == "disable" else f"autoscaling {limits.min} to {limits.max} nodes"
+
+
+def host_lines(view: ChangeView) -> Iterator[str]:
+    """Yield the plan's hosts, each with its remark, and then the nodes that were passed over."""
+    sizing: Sizing | None = getattr(view.plan, "sizing", None)
+    remarks = view.roles() or _remarks(view.plan, sizing)
+    hosts = view.listed_hosts()
+    limit = len(hosts) if view.verbose else FEW
+    for host in hosts[:limit]:
+        remark = f": {remarks[host.name]}" if host.name in remarks else ""
+        yield f"  {host.display_name}{remark}"
+    omitted = [host.name for host in hosts[limit:]]
+    if omitted:
+        yield f"  and {view.format_hosts(omitted)}; --verbose lists them"
+    if sizing and remarks:
+        if sizing.short:
+            yield f"  {sizing.short} more should leave, and cannot"
+        for line in sizing.staying:
+            yield f"  {line}"
+
+
+def _remarks(plan: AnyPlan, sizing: Sizing | None) -> Mapping[str, str]:
+    """Return by host whether it joins or leaves in a replacement; in other plans, why scaler has chosen it."""
+    if plan.joins:
+        return {host.name: "leaves" if plan.removes_all(host.name) else "joins" for host in plan.hosts}
+    return sizing.chosen if sizing else {}

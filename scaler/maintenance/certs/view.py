@@ -1,0 +1,110 @@
+"""Describe a renewal: its certificates, its restarts, and what a run has renewed."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from scaler.app.change_view import ChangeView, section
+from scaler.model.certificates import HERE, DueCertificate, Renewal
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Sequence
+
+    from scaler.engine.run import Outcome
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import Plan
+
+
+_ROWS = 30
+
+
+class RenewalView(ChangeView):
+    """The view of certs renew, which lists certificates in place of a result and hosts."""
+
+    plan: Plan
+
+    @property
+    def _renewal(self) -> Renewal:
+        return self.plan.renewal or Renewal()
+
+    def result(self, cluster: Cluster, arrow: str) -> Iterable[str]:
+        """Return no result."""
+        del cluster, arrow
+        return ()
+
+    def listed_hosts(self) -> Sequence[Host]:
+        """Return no hosts."""
+        return ()
+
+    def details(self) -> Iterator[str]:
+        """Yield the certificates that are renewed."""
+        if self.plan.empty:
+            yield "no certificate is renewed" if self.hosts_in_warnings() else "no certificate is due: nothing to do"
+        elif not self._renewal.due:
+            yield "Certificates: all are in place"
+        else:
+            yield from section(f"Certificates ({len(self._renewal.due)}), present and new end:", self._table())
+
+    def _table(self) -> Iterator[str]:
+        """Yield the certificates by their end and place; hosts that have the same share a line."""
+        hosts_by_row: dict[tuple[str, str], list[str]] = {}
+        for certificate in sorted(self._renewal.due, key=lambda due: (due.ends.date(), due.host != HERE)):
+            new_end = certificate.new_ends.date() if certificate.new_ends else "-"
+            ends = f"{certificate.ends:%Y-%m-%d}  {new_end}"
+            hosts_by_row.setdefault((ends, _place_of(certificate)), []).append(certificate.host)
+        rows = [(ends, self.format_hosts(names), place) for (ends, place), names in hosts_by_row.items()]
+        listed = rows if self.verbose else rows[:_ROWS]
+        ends_width = max(len(ends) for ends, _, _ in listed)
+        hosts_width = max(len(hosts) for _, hosts, _ in listed)
+        for ends, hosts, place in listed:
+            yield f"{ends:{ends_width}}  {hosts:{hosts_width}}  {place}"
+        if len(rows) > len(listed):
+            yield f"and {len(rows) - len(listed)} more lines; --verbose lists them"
+
+    def hosts_in_warnings(self) -> Collection[str]:
+        """Return the hosts that are left out, restart their runtime, or keep a certificate that is due."""
+        not_renewed = [certificate.host for certificate in self._renewal.left]
+        return {*self._renewal.away, *self._renewal.runtime_restarts, *not_renewed}
+
+    def phases(self) -> Iterator[str]:
+        """Yield a line for each step, with all its hosts."""
+        hosts_by_step: dict[str, list[str]] = {}
+        for spec in self.plan.steps:
+            hosts_by_step.setdefault(spec.step, []).extend(spec.hosts)
+        for step, names in hosts_by_step.items():
+            if words := self.plan.kind.words_for(step):
+                yield words.format(hosts=self.format_hosts(names))
+
+    def effects(self, edits: Sequence[str]) -> Iterator[str]:
+        """Yield the restarts of services; all other ``edits`` of a renewal are on load balancers."""
+        hosts_by_services: dict[str, list[str]] = {}
+        for name, services in self._renewal.restarts.items():
+            hosts_by_services.setdefault(", ".join(services), []).append(name)
+        restarts = [f"{self.format_hosts(names)}: {services}" for services, names in hosts_by_services.items()]
+        yield from section("Restarts:", restarts)
+        for line in edits:
+            yield f"Load balancers: {line}"
+
+    def rollback(self) -> str:
+        """Return until when the previous certificates can be restored."""
+        if self.plan.batches("replaces-expired"):
+            return "none to expired certificates; after a failure, run the same command again"
+        return "not automatic, use runs rollback; none once the run has ended"
+
+    def result_data(self, outcome: Outcome | None) -> dict[str, Any]:
+        """Return the certificates that the run has renewed, and the certificates and hosts that it has left out."""
+        finished: set[str] = set()
+        if outcome and outcome.succeeded:
+            finished = {HERE, *outcome.succeeded} - outcome.later.keys()
+        renewed = [certificate for certificate in self._renewal.due if certificate.host in finished]
+        return {
+            "renewed": [certificate.model_dump(mode="json", exclude={"reason"}) for certificate in renewed],
+            "not_renewed": [certificate.model_dump(mode="json") for certificate in self._renewal.left],
+            "away": self._renewal.away,
+        }
+
+
+def _place_of(certificate: DueCertificate) -> str:
+    if certificate.kind == "loopback":
+        return "the API server's loopback certificate"
+    return f"the CA in {certificate.what}" if certificate.kind == "ca" else certificate.what
