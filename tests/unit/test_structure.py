@@ -51,7 +51,9 @@ def test_nothing_imports_a_file_of_tests() -> None:
 
 def test_shared_code_reads_no_field_of_a_single_command() -> None:
     fields = "upgrade|restore|restored_nodes|renewal|reboot|databases|endpoint"
-    reading = re.compile(rf"""(?<!["\w])\w*(?:plan|intended|wanted)(?:\.|\.get\("|\["|, ")(?:{fields})\b""")
+    reading = re.compile(
+        rf"""(?<!["\w])(?<!scaler\.)\w*(?:plan|intended|wanted)(?:\.|\.get\("|\["|, ")(?:{fields})\b"""
+    )
     # This file defines the field that it reads.
     owners = ("maintenance/", "plan/endpoint_change.py")
     shared = {str(path): text for path, text in SOURCES.items() if not str(path).startswith(owners)}

@@ -184,10 +184,14 @@ def _show_later(later: Mapping[str, str]) -> None:
 
 def show_abandonment(prepared: Abandonment) -> None:
     """Print which run will be given up, and what it leaves behind."""
-    run, console = prepared.run, out()
+    run = prepared.run
+    console = out()
     console.print(f"Plan: give up run {run.name} ({run.change}) on cluster {prepared.plan.cluster}", style="bold")
     console.print("No host is changed. The run can then be neither resumed nor rolled back, and blocks no job.")
-    _show_later(prepared.later)
+    hosts_by_advice: dict[str, list[str]] = {}
+    for name, advice in prepared.later.items():
+        hosts_by_advice.setdefault(advice, []).append(name)
+    _show_later({", ".join(names): advice for advice, names in hosts_by_advice.items()})
 
 
 def abandonment_data(prepared: Abandonment, outcome: Outcome | None) -> dict[str, Any]:

@@ -20,6 +20,8 @@ from scaler.maintenance.certs import recipe
 from scaler.model.certificates import HERE, DueCertificate, Renewal
 from scaler.model.summaries import by_host, host_list, shown
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
+from scaler.plan import may_stop
+from scaler.steps.etcd.health import peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -113,6 +115,8 @@ def _plan(
         runtime_restarts=tuple(runtimes),
     )
     broken, without_api = _diagnose(session, selection, changed) if changed or selection.not_renewable else ([], False)
+    if not broken and not without_api:
+        _must_allow_etcd_restart(session, planned, renewal, read)
     warnings = [
         *_omission_warnings(not_renewable=renewal.left, skipped_hosts=renewal.away),
         *_outage_warnings(cluster, renewal, broken),
@@ -123,6 +127,23 @@ def _plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
     return session.with_balancers(plan)
+
+
+def _must_allow_etcd_restart(session: Session, hosts: Sequence[Host], renewal: Renewal, read: Survey) -> None:
+    """Raise GuardError if the first etcd member that the renewal restarts may not stop."""
+    members = [host for host in hosts if "etcd" in renewal.restarts.get(host.name, ())]
+    # After an interrupted run, a member may still be starting; the step waits for it.
+    if not members or any(read.found[host.name].unfinished for host in hosts):
+        return
+    first = members[0]
+    if not read.found[first.name].services["etcd"].started:
+        return
+    state = session.etcd.inspect()
+    if refusal := may_stop.refuse_stop(state, state.at(peer_url(first)), may_stop.RESTART):
+        raise GuardError(
+            f"{first.name}: etcd cannot restart for the new CA: {refusal.text}",
+            hint=f"nothing was changed; {refusal.hint}",
+        )
 
 
 def unusable_hosts(cluster: Cluster, read: Survey) -> dict[str, str]:

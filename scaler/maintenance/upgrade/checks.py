@@ -14,7 +14,7 @@ from scaler.gateways.local.store import Binary, read_manifest
 from scaler.gateways.ssh import on_each
 from scaler.install.binaries import needed_binaries
 from scaler.maintenance.upgrade import recipe
-from scaler.maintenance.upgrade.steps.control_plane import why_master_needed, why_member_needed
+from scaler.maintenance.upgrade.steps.control_plane import why_needed
 from scaler.model import versions
 from scaler.model.clouds import CloudCluster
 from scaler.model.summaries import by_host
@@ -90,8 +90,7 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
         return
     context, hosts = session.context_for_planning(recipe.CHANGE), cluster.hosts()
     first = hosts[(members or masters)[0]]
-    why = why_member_needed(context, first if members else None)
-    if why := why or why_master_needed(context, first):
+    if why := why_needed(context, first, stops_member=bool(members)):
         raise GuardError(
             f"{first.name} cannot restart: {why}", hint="repair that first, see scaler status; nothing was changed"
         )

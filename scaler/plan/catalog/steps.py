@@ -22,7 +22,6 @@ Tag = Literal[
     "drains",
     "reboots",
     "upgrades-node",
-    "recovers-upgrade",
     "resets",
     "powers-on",
     "powers-off",
@@ -431,7 +430,7 @@ STEPS = {
         "maintenance.upgrade.steps.dns:UPGRADE_DNS", "Upgrade", "upgrade CoreDNS", {"writes-versions"}
     ),
     "upgrade_recovered": StepEntry(
-        "maintenance.upgrade.steps.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back", {"recovers-upgrade"}
+        "maintenance.upgrade.steps.control_plane:RECOVER_UPGRADE", "Recover", "bring the API back"
     ),
     "node_upgraded": StepEntry(
         "maintenance.upgrade.steps.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}
