@@ -11,7 +11,6 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
-from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
@@ -78,23 +77,28 @@ class Run:
     def add(self, event: Event) -> None:
         """Add the next event of the journal to the summary."""
         if self.first is None:
-            self.first = event = self._start(event)
-        self.last, self.count = event, self.count + 1
-        by_host = {"step-intent": self.begun, "step-done": self.completed, "undo-intent": self.undoing}
-        if event.kind in by_host:
+            event = self._take_plan(event)
+            self.first = event
+        self.last = event
+        self.count += 1
+        step_lists = {"step-intent": self.begun, "step-done": self.completed, "undo-intent": self.undoing}
+        if event.kind in step_lists:
+            steps_by_host = step_lists[event.kind]
             for host in event.hosts:
-                by_host[event.kind].setdefault(host, []).append(event.step)
-        elif event.kind in {"host-failed", "host-left"}:
-            (self.failed if event.kind == "host-failed" else self.left).update(
-                dict.fromkeys(event.hosts, event.message)
-            )
-        elif event.kind == "host-undone" or (event.kind == "run-ended" and self.is_rollback):
+                steps_by_host.setdefault(host, []).append(event.step)
+        elif event.kind == "host-failed":
+            self.failed |= dict.fromkeys(event.hosts, event.message)
+        elif event.kind == "host-left":
+            self.left |= dict.fromkeys(event.hosts, event.message)
+        elif event.kind == "host-undone":
             self.undone.update(event.hosts)
-        if event.kind == "run-ended":
+        elif event.kind == "run-ended":
             self.end = event
+            if self.is_rollback:
+                self.undone.update(event.hosts)
 
-    def _start(self, event: Event) -> Event:
-        """Take the plan out of the first event, and return the rest."""
+    def _take_plan(self, event: Event) -> Event:
+        """Store the plan of the first event, or the ``problem`` with it; return the event without the plan."""
         if event.kind != "run-started":
             self.problem = f"{self.path} has no beginning"
             return event
@@ -174,7 +178,9 @@ class Run:
             return "running"
         if self.end is None:
             return "interrupted" if self.first else "unreadable"
-        return str(self.end.data.get("status") or ("done" if self.end.message == "done" else "failed"))
+        if status := self.end.data.get("status"):
+            return str(status)
+        return "done" if self.end.message == "done" else "failed"
 
     @property
     def events(self) -> list[Event]:
@@ -192,12 +198,13 @@ class Run:
         if self.plan is None:
             return set()
         if self.problem and self.end:
+            # Events of steps may be missing, so only the result counts.
             return set(self.hosts if self.status == "done" else self.end.hosts)
-        wanted = defaultdict(list)
+        planned_steps = defaultdict(list)
         for spec in self.plan.steps:
             for name in spec.hosts:
-                wanted[name].append(spec.step)
-        return {name for name in self.hosts if self.completed.get(name, []) == wanted[name]}
+                planned_steps[name].append(spec.step)
+        return {name for name in self.hosts if self.completed.get(name, []) == planned_steps[name]}
 
     @cached_property
     def incomplete(self) -> set[str]:
@@ -215,9 +222,12 @@ class Run:
 
     def _needs_no_undo(self, name: str) -> bool:
         """Return whether the host failed, and none of the steps that were started there needs an undo."""
-        undoes = self.plan is not None and self.plan.on_failure != "stop"
-        needs_undo = has_undo([step for step in self.begun[name] if step in STEPS])
-        return undoes and name in self.failed and name not in self.left and not needs_undo
+        if self.plan is None or self.plan.on_failure == "stop":
+            return False
+        if name not in self.failed or name in self.left:
+            return False
+        known_steps = [step for step in self.begun[name] if step in STEPS]
+        return not has_undo(known_steps)
 
     def has_changed(self, host: str) -> bool:
         """Return whether the run began a step on ``host`` that does more than copy binaries to it."""
@@ -229,11 +239,13 @@ class Run:
 
     def why_undeclared(self, host: str) -> str:
         """Return why nothing is undone on ``host``, if a journal from the cluster has a step that its change lacks."""
+        if not self.is_copy:
+            return ""
         declared = self.plan.declared_steps(host) if self.plan else ()
-        foreign = [step for step in self.begun.get(host, ()) if self.is_copy and step not in declared]
-        return (
-            f"the journal in the cluster has the step {foreign[0]}, which is no part of this change" if foreign else ""
-        )
+        for step in self.begun.get(host, ()):
+            if step not in declared:
+                return f"the journal in the cluster has the step {step}, which is no part of this change"
+        return ""
 
     def undo_started(self, host: str) -> set[str]:
         """Return the steps on ``host`` whose undo was started."""
@@ -244,12 +256,12 @@ class Run:
         """Return what to do about the run if it can be neither resumed nor rolled back."""
         if not self.problem or self.is_blank or self.status == "done":
             return _RUN_AGAIN
-        away = shlex.join(["mv", str(self.path), f"{self.path}.checked"])
-        first = _RUN_AGAIN if self.hosts else "check the cluster: scaler status"
+        move = shlex.join(["mv", str(self.path), f"{self.path}.checked"])
+        first_action = _RUN_AGAIN if self.hosts else "check the cluster: scaler status"
         if self.is_copy:
             delete = f"scaler kubectl -- -n {journals.NAMESPACE} delete secret {journals.name_of(self.name)}"
-            return f"{first}; if nothing is missing, delete the journal: {delete}"
-        return f"{first}; if nothing is missing, set the journal aside: {away}"
+            return f"{first_action}; if nothing is missing, delete the journal: {delete}"
+        return f"{first_action}; if nothing is missing, set the journal aside: {move}"
 
     def must_be_understood(self) -> AnyPlan:
         """Return the plan; raises InputError if this version of scaler cannot resume or roll back the run."""
@@ -269,48 +281,80 @@ class Run:
 
 def runs(cluster: str) -> list[Run]:
     """Return all runs on ``cluster`` since it was built, oldest first, including those whose journal cannot be read."""
+    current = []
+    for run in _read_all(cluster):
+        # Only a self-managed cluster can be built again at its address.
+        is_of_former_cluster = isinstance(run.plan, Plan) and run_clusters.was_rebuilt(cluster, run.name)
+        if not is_of_former_cluster:
+            current.append(run)
+    return _merge_copies(current, copies_dir(cluster), index.read(cluster))
+
+
+def _read_all(cluster: str) -> list[Run]:
+    """Read this machine's journals and the copies of others; start again if one was deleted meanwhile."""
     while True:
-        found = [read(path) for path in journal_paths(cluster)]
+        all_runs = [read(path) for path in journal_paths(cluster)]
         # If journals were pruned meanwhile, a run may have been read without the later one that finished it.
-        if all(os.path.lexists(run.path) for run in found):
-            # Only a self-managed cluster can be built again at its address.
-            own = (r for r in found if not (isinstance(r.plan, Plan) and run_clusters.was_rebuilt(cluster, r.name)))
-            return _merged(own, copies_dir(cluster), index.read(cluster))
+        if all(os.path.lexists(run.path) for run in all_runs):
+            return all_runs
 
 
-def _merged(found: Iterable[Run], copies: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
+def _merge_copies(all_runs: Iterable[Run], copies: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
     """Return one journal of each run, oldest first: this machine's own, unless only the copy has all events."""
     chosen: dict[str, Run] = {}
-    for run in found:
+    for run in all_runs:
         run.is_copy = run.path.parent == copies
         if entry := entries.get(run.name):
-            run.position, run.settled = entry.order, entry.settled
-            if run.is_copy:
-                run.running = entry.running and run.end is None
-                run.problem, run.is_blank = entry.problem or run.problem, run.is_blank and not entry.problem
-        own = chosen.setdefault(run.name, run)
-        if not (own.running or own.status == "done" or run.problem) and (own.problem or run.count > own.count):
+            _apply_index_entry(run, entry)
+        # This machine's own journal comes before its copy.
+        if run.name not in chosen or _is_more_complete(run, chosen[run.name]):
             chosen[run.name] = run
     return sorted(chosen.values(), key=lambda run: run.order)
 
 
+def _apply_index_entry(run: Run, entry: IndexEntry) -> None:
+    """Update ``run`` from its entry in the index of shared journals: its position and, for a copy, its state."""
+    run.position = entry.order
+    run.settled = entry.settled
+    if not run.is_copy:
+        return
+    run.running = entry.running and run.end is None
+    if entry.problem:
+        run.problem = entry.problem
+        run.is_blank = False
+
+
+def _is_more_complete(copy: Run, original: Run) -> bool:
+    """Return whether the cluster's ``copy`` of a journal has events that this machine's ``original`` has lost."""
+    if original.running or original.status == "done" or copy.problem:
+        return False
+    return bool(original.problem) or copy.count > original.count
+
+
 def read(path: Path) -> Run:
     """Read one journal."""
-    run, reader = Run(path, running=is_open(path)), Reader(path)
+    run = Run(path, running=is_open(path))
+    reader = Reader(path)
     for event in reader:
         run.add(event)
     run.is_blank = run.first is None and not reader.problem
-    run.problem = f"{path} has no beginning" if run.is_blank else reader.problem or run.problem
+    if run.is_blank:
+        run.problem = f"{path} has no beginning"
+    elif reader.problem:
+        run.problem = reader.problem
     return run
 
 
 def find(all_runs: Sequence[Run], name: str) -> Run:
     """Return the run called ``name``, or the only one whose name begins with it."""
-    matching = [run for run in all_runs if run.name == name] or [run for run in all_runs if run.name.startswith(name)]
+    matching = [run for run in all_runs if run.name == name]
+    if not matching:
+        matching = [run for run in all_runs if run.name.startswith(name)]
     if len(matching) == 1:
         return matching[0]
     if matching:
-        raise InputError(f"several runs begin with {name}: {', '.join(run.name for run in matching)}")
+        names = ", ".join(run.name for run in matching)
+        raise InputError(f"several runs begin with {name}: {names}")
     raise InputError(f"there is no run {name}", hint="list the runs: scaler runs list")
 
 
@@ -328,24 +372,30 @@ class Chains:
             self.add(run)
 
     def add(self, run: Run) -> set[str]:
-        """Add the next run, and return the earlier runs whose chain it extends, shortens or ends."""
+        """Add the next run, and return the names of the earlier runs whose chain it extends, shortens or ends.
+
+        A host's chain is the list of the runs that left it incomplete.
+        """
         changed: set[str] = set()
         if run.plan is None:
             return changed
-        self._hosts_of[run.name] = own = set(run.hosts)
+        planned_hosts = set(run.hosts)
+        self._hosts_of[run.name] = planned_hosts
         # The plan of a run that resumes another or rolls it back has only the hosts that still need a change.
         target = run.plan.resumes or run.plan.rolls_back
-        for host in dict.fromkeys((*run.hosts, *self._hosts_of.get(target, ()))):
-            chain = self.by_host.pop(host, [])
-            last, length = chain[-1].name if chain else "", len(chain)
-            if host in own or last == target:
-                before = chain.copy()
-                _update_chain(chain, run, run.plan, host, planned=host in own)
-                self.ended_by |= {(each.name, host): run for each in before[len(chain) :]}
+        hosts_of_target = self._hosts_of.get(target, ())
+        for host in dict.fromkeys([*run.hosts, *hosts_of_target]):
+            old_chain = self.by_host.pop(host, [])
+            last_name = old_chain[-1].name if old_chain else ""
+            chain = old_chain.copy()
+            if host in planned_hosts or last_name == target:
+                _update_chain(chain, run, run.plan, host, planned=host in planned_hosts)
+            for removed_run in old_chain[len(chain) :]:
+                self.ended_by[removed_run.name, host] = run
             if chain:
                 self.by_host[host] = chain
-            if last and len(chain) != length:
-                changed.add(last)
+            if old_chain and len(chain) != len(old_chain):
+                changed.add(last_name)
         return changed
 
 
@@ -355,12 +405,16 @@ def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
 
 
 def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, planned: bool) -> None:
-    """Update the ``chain`` of ``host`` with ``run``, which has ended or is still running."""
+    """Update ``chain``, the runs that left ``host`` incomplete, with the next ``run``, which may still be running.
+
+    Without ``planned``, the host is only in the plan of the earlier run that ``run`` resumes, undoes or gives up.
+    """
     if plan.rolls_back:
         if chain and chain[-1].name == plan.rolls_back:
             _roll_back_chain(chain, run, host)
     elif run.abandons and not planned:
-        del chain[-len(_with_same_goal(chain[-1].plan, host, chain)) :]
+        abandoned = _with_same_goal(chain[-1].plan, host, chain)
+        del chain[-len(abandoned) :]
     elif plan.keeps_in_place(host) and plan.kind.effect != "maintenance":
         return
     elif host in plan.dead and host in run.finished:
@@ -368,14 +422,22 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
     elif not planned or host in run.finished:
         _end_chain(chain, plan.kind)
     elif run.running or host in run.incomplete:
-        chain += [] if run.settled else [run]
-    else:
-        # A run that undid only its own steps, or failed before its first one, leaves the earlier runs incomplete.
-        earlier = _continued_runs(run, host, chain)
-        if _all_undone((*earlier, run), host, run):
-            del chain[len(chain) - len(earlier) :]
-        else:
+        if not run.settled:
             chain.append(run)
+    else:
+        _add_undone_run(chain, run, host)
+
+
+def _add_undone_run(chain: list[Run], run: Run, host: str) -> None:
+    """Update ``chain`` with a failed ``run`` that left no step of its own on ``host``.
+
+    If it also undid the runs that it continued, they leave the chain. Otherwise it becomes responsible for them.
+    """
+    continued = _continued_runs(run, host, chain)
+    if _all_undone((*continued, run), host, by=run):
+        del chain[len(chain) - len(continued) :]
+    else:
+        chain.append(run)
 
 
 def _roll_back_chain(chain: list[Run], rollback: Run, host: str) -> None:
@@ -385,14 +447,18 @@ def _roll_back_chain(chain: list[Run], rollback: Run, host: str) -> None:
         if rollback.status == "done" or (host in rollback.undone and not rollback.plan.wants.replacement):
             chain.clear()
     elif rollback.status == "done" or host in rollback.undone:
-        own_runs = (*_continued_runs(chain[-1], host, chain[:-1]), chain[-1])
-        if _all_undone(own_runs, host, rollback):
-            del chain[-len(own_runs) :]
+        *earlier, target = chain
+        undone_runs = (*_continued_runs(target, host, earlier), target)
+        if _all_undone(undone_runs, host, rollback):
+            del chain[-len(undone_runs) :]
 
 
 def _end_chain(chain: list[Run], change: ChangeEntry) -> None:
     """Remove the runs that a finished ``change`` completes; a reboot, for example, does not complete a removal."""
-    while chain and (change.effect != "maintenance" or chain[-1].kind is change):
+    if change.effect != "maintenance":
+        chain.clear()
+        return
+    while chain and chain[-1].kind is change:
         chain.pop()
 
 
@@ -401,23 +467,30 @@ def _continued_runs(run: Run, host: str, chain: Sequence[Run]) -> Sequence[Run]:
     if run.continues is None:
         return _with_same_goal(run.plan, host, chain)
     names = set(run.continues.get(host, ()))
-    return tuple(earlier for earlier in chain if earlier.name in names) if names else ()
+    if not names:
+        return ()
+    return tuple(earlier for earlier in chain if earlier.name in names)
 
 
 def _with_same_goal(plan: AnyPlan | None, host: str, chain: Sequence[Run]) -> Sequence[Run]:
     """Return the last runs of ``chain`` with the same goal for ``host`` as ``plan``, like adding it as a worker."""
-    wanted = plan and plan.intent_for(host)
-    last = list(takewhile(lambda run: run.plan and run.plan.intent_for(host) == wanted, reversed(chain)))
-    return tuple(reversed(last))
+    goal = plan.intent_for(host) if plan else None
+    newest_first = []
+    for run in reversed(chain):
+        if not run.plan or run.plan.intent_for(host) != goal:
+            break
+        newest_first.append(run)
+    return tuple(reversed(newest_first))
 
 
-def _all_undone(own_runs: Sequence[Run], host: str, by: Run) -> bool:
-    """Return whether ``by``, which undid the steps of the last of ``own_runs`` on ``host``, undid those of all.
+def _all_undone(chain: Sequence[Run], host: str, by: Run) -> bool:
+    """Return whether the run ``by``, which undid the last run of ``chain`` on ``host``, also undid the earlier runs.
 
     An older scaler, which did not know chains, undid only the steps of the last run.
     """
-    known = {*own_runs[-1].begun.get(host, ()), *by.undo_started(host)}
-    return all(run.steps_to_undo(host) <= known for run in own_runs[:-1])
+    *earlier, last = chain
+    undone_steps = {*last.begun.get(host, ()), *by.undo_started(host)}
+    return all(run.steps_to_undo(host) <= undone_steps for run in earlier)
 
 
 @dataclass(frozen=True)
@@ -428,22 +501,36 @@ class EarlierRuns:
     planned: Mapping[str, Collection[str]] = field(default_factory=dict)
 
     def begun(self, host: str) -> tuple[str, ...]:
-        """Return the steps that these runs started on ``host``, in order."""
-        return merge_steps(*(run.begun.get(host, ()) for run in self.runs.get(host, ())))
+        """Return the steps that the earlier runs started on ``host``, in order."""
+        step_lists = [run.begun.get(host, ()) for run in self.runs.get(host, ())]
+        return merge_steps(*step_lists)
 
     def completed(self, host: str) -> tuple[str, ...]:
-        """Return the steps that any of these runs completed on ``host``."""
-        return merge_steps(*(run.completed.get(host, ()) for run in self.runs.get(host, ())))
+        """Return the steps that any earlier run completed on ``host``."""
+        step_lists = [run.completed.get(host, ()) for run in self.runs.get(host, ())]
+        return merge_steps(*step_lists)
 
     def all_runs(self) -> list[Run]:
-        """Return all these runs, oldest first."""
-        return sorted({run.name: run for chain in self.runs.values() for run in chain}.values(), key=lambda r: r.order)
+        """Return the earlier runs of all hosts, each once, oldest first."""
+        by_name: dict[str, Run] = {}
+        for chain in self.runs.values():
+            by_name |= {run.name: run for run in chain}
+        return sorted(by_name.values(), key=lambda run: run.order)
+
+    def names_by_host(self) -> dict[str, tuple[str, ...]]:
+        """Return the names of the earlier runs, by host."""
+        names = {}
+        for host, chain in self.runs.items():
+            names[host] = tuple(run.name for run in chain)
+        return names
 
     def committed(self) -> dict[str, str]:
         """Return the hosts, with the reason, on which nothing may be undone before the cluster's state is checked."""
-        return {host: why for host in self.runs if (why := self._commit_reason(host))}
+        reasons = {host: self._commit_reason(host) for host in self.runs}
+        return {host: why for host, why in reasons.items() if why}
 
     def _commit_reason(self, host: str) -> str:
+        """Return why the steps of the earlier runs must not be undone on ``host``; empty if they may be."""
         for run in self.runs[host]:
             try:
                 run.must_be_understood()
@@ -451,20 +538,31 @@ class EarlierRuns:
                 return e.message
             if why := run.why_undeclared(host):
                 return why
-        for step in self.begun(host):
-            found = steps.find(step)
-            if found.commits:
-                done = step in self.completed(host)
-                return found.commits if done else f"it may be done: {found.title}; the next run finds out"
-        # If the new plan lacks steps that these runs started, another machine may have resumed and completed them.
-        further = set().union(*(run.steps_to_undo(host) for run in self.runs[host])) - set(self.planned[host])
+        for name in self.begun(host):
+            step = steps.find(name)
+            if step.commits and name in self.completed(host):
+                return step.commits
+            if step.commits:
+                return f"it may be done: {step.title}; the next run finds out"
+        if self._is_ahead(host):
+            return "its state is ahead of this machine's runs; runs rollback checks it first"
+        return ""
+
+    def _is_ahead(self, host: str) -> bool:
+        """Return whether the new plan lacks steps that the earlier runs started on ``host``.
+
+        Another machine may then have resumed and completed them.
+        """
+        started: set[str] = set()
+        for run in self.runs[host]:
+            started |= run.steps_to_undo(host)
+        unplanned = started - set(self.planned[host])
         # A host that runs by now is not powered on again, so the lack of that step means nothing.
-        further = {step for step in further if not has_tag(step, "powers-on")}
-        return "its state is ahead of this machine's runs; runs rollback checks it first" if further else ""
+        return any(not has_tag(step, "powers-on") for step in unplanned)
 
     def restore_into(self, context: RunContext) -> None:
-        """Add these runs to ``context``, since their changes now belong to its run, and the facts they recorded."""
-        context.earlier = {host: tuple(run.name for run in chain) for host, chain in self.runs.items()}
+        """Add the earlier runs and their facts to ``context``, since their changes now belong to its run."""
+        context.earlier = self.names_by_host()
         for run in self.all_runs():
             for fact in run.facts:
                 context.recall(fact)
@@ -473,14 +571,23 @@ class EarlierRuns:
 def earlier_runs(plan: AnyPlan, earlier: Iterable[Run]) -> EarlierRuns:
     """Return the ``earlier`` runs that a run of ``plan`` continues."""
     names = {host.name for host in plan.hosts}
-    found = {host: _with_same_goal(plan, host, chain) for host, chain in chains(earlier).items() if host in names}
-    planned = {host: [spec.step for spec in plan.steps if host in spec.hosts] for host in found}
-    return EarlierRuns({host: chain for host, chain in found.items() if chain}, planned)
+    continued = {}
+    planned = {}
+    for host, chain in chains(earlier).items():
+        if host not in names:
+            continue
+        planned[host] = [spec.step for spec in plan.steps if host in spec.hosts]
+        if same_goal := _with_same_goal(plan, host, chain):
+            continued[host] = same_goal
+    return EarlierRuns(continued, planned)
 
 
 def merge_steps(*step_lists: Iterable[str]) -> tuple[str, ...]:
     """Merge the steps of several runs without duplicates: a run that continues another repeats its first steps."""
-    return tuple(dict.fromkeys(step for each in step_lists for step in each))
+    merged: list[str] = []
+    for step_list in step_lists:
+        merged += step_list
+    return tuple(dict.fromkeys(merged))
 
 
 class History:
@@ -489,47 +596,64 @@ class History:
     def __init__(self, all_runs: Sequence[Run]) -> None:
         self.runs = {run.name: run for run in all_runs}
         followed = Chains(all_runs)
-        self._chains, self._ended_by = followed.by_host, followed.ended_by
-        self._chained = {(run.name, host) for host, chain in self._chains.items() for run in chain}
+        self._chains = followed.by_host
+        self._ended_by = followed.ended_by
+        # The pairs of a run's name and a host that the run left incomplete.
+        self._chained: set[tuple[str, str]] = set()
+        for host, chain in self._chains.items():
+            self._chained |= {(run.name, host) for run in chain}
         # By host, the last run that changed it and the last one that finished it; by run, those that name it.
         self._changed: dict[str, Run] = {}
         self._finished: dict[str, Run] = {}
         self._followers: dict[str, list[Run]] = defaultdict(list)
         for run in all_runs:
-            if run.plan is None:
-                continue
-            self._followers[run.plan.rolls_back or run.plan.resumes].append(run)
-            if not run.is_rollback:
-                self._changed |= dict.fromkeys(run.hosts if run.problem else run.begun, run)
-                self._finished |= {host: run for host in run.finished if not run.plan.keeps_in_place(host)}
+            self._index(run)
+
+    def _index(self, run: Run) -> None:
+        """Record which run the next ``run`` resumes or rolls back, and which hosts it changed and finished."""
+        if run.plan is None:
+            return
+        target = run.plan.rolls_back or run.plan.resumes
+        self._followers[target].append(run)
+        if run.is_rollback:
+            return
+        # If the journal is damaged, any host of its plan may have been changed.
+        changed_hosts = run.hosts if run.problem else run.begun
+        self._changed |= dict.fromkeys(changed_hosts, run)
+        self._finished |= {host: run for host in run.finished if not run.plan.keeps_in_place(host)}
 
     def changed_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run changed or rolled back, with the name of the later run.
 
         A host on which the later run undid only its own steps still belongs to ``run`` and is left out.
         """
-        found = {}
-        for host in run.hosts:
-            last = self._changed.get(host, run)
-            for later in self._followers.get(run.name, ()):
-                takes_over = not later.is_rollback or later.status == "done" or host in later.undone
-                if takes_over and later.order > last.order:
-                    last = later
-            if (run.name, host) in self._chained:
-                last = self._chains[host][-1]
-            if last.order > run.order:
-                found[host] = last.name
-        return found
+        last_runs = {host: self._last_run_on(host, run) for host in run.hosts}
+        return {host: last.name for host, last in last_runs.items() if last.order > run.order}
+
+    def _last_run_on(self, host: str, run: Run) -> Run:
+        """Return the newest run that changed ``host`` or took it over from ``run``; ``run`` itself if there is none."""
+        if (run.name, host) in self._chained:
+            # The host is still incomplete, so the last run of its chain is responsible for it.
+            return self._chains[host][-1]
+        last = self._changed.get(host, run)
+        for follower in self._followers.get(run.name, ()):
+            takes_over = not follower.is_rollback or follower.status == "done" or host in follower.undone
+            if takes_over and follower.order > last.order:
+                last = follower
+        return last
 
     def successors(self, run: Run) -> dict[str, str]:
         """Return, by host, the run that took over what ``run`` left there, whatever happened to the host afterwards."""
-        followers, found = self._followers.get(run.name, ()), {}
+        followers = self._followers.get(run.name, ())
+        successors = {}
         for host, last in self.changed_later(run).items():
             if (run.name, host) in self._chained:
-                found[host] = last
-            elif later := self._ended_by.get((run.name, host)) or next(reversed(followers), None):
-                found[host] = later.name
-        return found
+                successors[host] = last
+            elif (run.name, host) in self._ended_by:
+                successors[host] = self._ended_by[run.name, host].name
+            elif followers:
+                successors[host] = followers[-1].name
+        return successors
 
     def finished_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run added or removed completely, with the name of the later run."""
@@ -541,7 +665,10 @@ class History:
         if run.running or run.settled:
             return set()
         if run.plan is None:
-            return set() if run.status == "done" else set(run.hosts) - self.finished_later(run).keys()
+            if run.status == "done":
+                return set()
+            # Without a readable plan, each host counts until a later run has finished it.
+            return set(run.hosts) - self.finished_later(run).keys()
         return {host for host in run.hosts if host in self._chains and self._chains[host][-1] is run}
 
     def busy_hosts(self, run: Run) -> set[str]:
@@ -549,12 +676,18 @@ class History:
         hosts = self.incomplete_hosts(run)
         if run.kind.effect != "maintenance" or run.problem:
             return hosts
-        return {host for host in hosts if any(each.has_changed(host) for each in self._chains[host])}
+        return {host for host in hosts if self._chain_has_changed(host)}
+
+    def _chain_has_changed(self, host: str) -> bool:
+        """Return whether any of the runs that left ``host`` incomplete has changed it."""
+        return any(run.has_changed(host) for run in self._chains[host])
 
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete, or may have: its journal has neither its hosts nor success."""
-        unknown = run.plan is None and not run.hosts and not run.is_blank and run.status not in {"done", "running"}
-        return (unknown and not run.settled) or bool(self.incomplete_hosts(run))
+        hosts_are_unknown = run.plan is None and not run.hosts and not run.is_blank
+        if hosts_are_unknown:
+            return run.status not in {"done", "running"} and not run.settled
+        return bool(self.incomplete_hosts(run))
 
     def unfinished(self) -> list[Run]:
         """Return the runs that left hosts incomplete and were not taken over by a later run."""
@@ -573,12 +706,16 @@ class History:
             return e.hint if unfinished else ""
         if plan.rolls_back:
             return self._after_rollback(run, plan.rolls_back)
-        undoable = bool(self.undoable_hosts(run))
+        if not unfinished:
+            return ""
+        hint = plan.next_commands(run.name, undoable=bool(self.undoable_hosts(run)))
         # A run that has failed once may never succeed.
-        ending = f"; {abandon_hint(run.name)}" if run.status == "failed" and not plan.creates_cluster else ""
-        return plan.next_commands(run.name, undoable=undoable) + ending if unfinished else ""
+        if run.status == "failed" and not plan.creates_cluster:
+            hint += f"; {abandon_hint(run.name)}"
+        return hint
 
     def _after_rollback(self, rollback: Run, name: str) -> str:
+        """Return the hint after a ``rollback`` of the run ``name`` that did not succeed."""
         target = self.runs.get(name)
         if target is None or target.order >= rollback.order:
             return ""
@@ -590,10 +727,11 @@ class History:
 
     def _is_undoable(self, run: Run, plan: AnyPlan, host: str) -> bool:
         """Return whether the journals allow a rollback of ``run`` on ``host``; the cluster's state may forbid it."""
-        chain = (*_with_same_goal(plan, host, self._chains[host][:-1]), run)
+        earlier = self._chains[host][:-1]
+        chain = (*_with_same_goal(plan, host, earlier), run)
         try:
-            for each in chain:
-                each.must_be_understood()
+            for chained_run in chain:
+                chained_run.must_be_understood()
         except InputError:
             return False
         whole_chain = EarlierRuns({host: chain})
@@ -612,9 +750,9 @@ def finish_or_abandon_hint(run: str) -> str:
 
 def must_not_be_abandoned(run: Run, all_runs: Iterable[Run]) -> None:
     """Raise InputError if ``run`` was given up, or is the run that gave another one up."""
-    for each in all_runs:
-        if each.abandons and run.name in {each.name, each.abandons}:
-            raise InputError(f"run {each.abandons} was given up by run {each.name}", hint=_RUN_AGAIN)
+    for other_run in all_runs:
+        if other_run.abandons and run.name in {other_run.name, other_run.abandons}:
+            raise InputError(f"run {other_run.abandons} was given up by run {other_run.name}", hint=_RUN_AGAIN)
 
 
 def changed_later(run: Run, all_runs: Sequence[Run]) -> dict[str, str]:
@@ -629,7 +767,7 @@ def unfinished(all_runs: Sequence[Run]) -> list[Run]:
 
 def summaries(cluster: str) -> tuple[RunSnapshot, ...]:
     """Return the runs on this cluster that are incomplete or still running, from the journals and copies here."""
-    known = History(runs(cluster))
+    history = History(runs(cluster))
     return tuple(
         RunSnapshot(
             run=run.name,
@@ -637,17 +775,18 @@ def summaries(cluster: str) -> tuple[RunSnapshot, ...]:
             hosts=run.hosts,
             began=run.began,
             running=run.running,
-            next=known.next_step(run),
+            next=history.next_step(run),
         )
-        for run in known.runs.values()
-        if run.running or known.is_unfinished(run)
+        for run in history.runs.values()
+        if run.running or history.is_unfinished(run)
     )
 
 
 def unfinished_warning(cluster: str) -> str:
     """Return the warning to show before a change if earlier runs are unfinished, else an empty string."""
-    return "\n".join(
-        f"run {run.run} ({' '.join([run.change, *run.hosts])}) is unfinished: {run.next}"
-        for run in summaries(cluster)
-        if not run.running
-    )
+    lines = []
+    for summary in summaries(cluster):
+        if not summary.running:
+            command = " ".join([summary.change, *summary.hosts])
+            lines.append(f"run {summary.run} ({command}) is unfinished: {summary.next}")
+    return "\n".join(lines)

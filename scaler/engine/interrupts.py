@@ -28,27 +28,30 @@ class Interrupts:
         if threading.current_thread() is not threading.main_thread():
             yield
             return
-        before = {number: signal.getsignal(number) for number in SIGNALS}
-        handled = [number for number, handler in before.items() if (number, handler) != (signal.SIGHUP, signal.SIG_IGN)]
+        previous_handlers = {number: signal.getsignal(number) for number in SIGNALS}
+        handled = list(SIGNALS)
+        if previous_handlers[signal.SIGHUP] == signal.SIG_IGN:
+            handled.remove(signal.SIGHUP)
         for number in handled:
             signal.signal(number, lambda *_: self.on_signal())
         try:
             yield
         finally:
             for number in handled:
-                signal.signal(number, before[number])
+                signal.signal(number, previous_handlers[number])
 
     @contextmanager
     def abortable(self, on_first: Callable[[], None]) -> Iterator[None]:
         """Call ``on_first`` for the first signal, and raise KeyboardInterrupt for the second, in this context."""
-        self._on_first, self._abortable = on_first, True
+        self._on_first = on_first
+        self._abortable = True
         try:
             yield
         finally:
             self._abortable = False
 
     def on_signal(self) -> None:
-        """Handle one signal."""
+        """Count one signal: the first one requests a stop, and any later one aborts the code that allows it."""
         self.count += 1
         if self.count == 1:
             self._on_first()

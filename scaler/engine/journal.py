@@ -21,10 +21,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 STATE_VARIABLE = "SCALER_STATE_DIR"
+_MB = 1024 * 1024
 # Space for the events of one step: facts, and failures of many hosts with the logs of their units.
 RESERVED_BYTES = 256 * 1024
 # A larger journal is not read completely. Half of it is for the plan.
-MAX_BYTES = 16 << 20
+MAX_BYTES = 16 * _MB
 _NO_RESERVING = {errno.ENODEV, errno.EINVAL, errno.EOPNOTSUPP, errno.ESPIPE}
 
 
@@ -83,7 +84,7 @@ class Reader:
         """Yield the events; a last line that is incomplete after a crash is ignored."""
         try:
             with self._path.open("rb") as file:
-                content = self._content(file)
+                content = self._read_content(file)
         except OSError as e:
             self.problem = f"{self._path} cannot be read: {e.strerror}"
             return
@@ -91,21 +92,32 @@ class Reader:
         for number, line in enumerate(lines, 1):
             if event := _parse_event(line):
                 yield event
-            elif number == 1 or lines.tell() < len(content) or line.rstrip().endswith(b"}"):
-                self.problem = self.problem or f"{self._path}: line {number} is not understood"
+                continue
+            is_last = lines.tell() >= len(content)
+            is_cut_off = number > 1 and is_last and not line.rstrip().endswith(b"}")
+            if not is_cut_off and not self.problem:
+                self.problem = f"{self._path}: line {number} is not understood"
 
-    def _content(self, file: BinaryIO) -> bytes:
-        """Return the lines to read, without the space that was reserved after them and never written."""
+    def _read_content(self, file: BinaryIO) -> bytes:
+        """Return the journal without the NUL bytes of its reserved space.
+
+        Of a journal above the limit, return only the first and the last line, and set ``problem``.
+        """
         size = os.fstat(file.fileno()).st_size
         if size <= MAX_BYTES:
             return file.read(MAX_BYTES).rstrip(b"\0")
-        self.problem = f"{self._path} is larger than {MAX_BYTES >> 20} MB, the limit for a journal"
-        first = file.readline(MAX_BYTES // 2).rstrip(b"\n")
-        file.seek(size - 2 * RESERVED_BYTES)
-        return first + b"\n" + file.read(2 * RESERVED_BYTES).rstrip(b"\0\n").rpartition(b"\n")[2]
+        self.problem = f"{self._path} is larger than {MAX_BYTES // _MB} MB, the limit for a journal"
+        first_line = file.readline(MAX_BYTES // 2).rstrip(b"\n")
+        # The tail covers the reserved space and the events before it.
+        tail_bytes = 2 * RESERVED_BYTES
+        file.seek(size - tail_bytes)
+        tail = file.read(tail_bytes).rstrip(b"\0\n")
+        last_line = tail.rpartition(b"\n")[2]
+        return first_line + b"\n" + last_line
 
 
 def _parse_event(line: bytes) -> Event | None:
+    """Return the event in ``line``; None if the line is invalid, or if its time has no zone."""
     try:
         event = Event.model_validate_json(line.decode(errors="replace"))
     except ValueError:
@@ -125,6 +137,7 @@ def is_open(path: Path) -> bool:
         with path.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except OSError as e:
+        # The writer holds an exclusive lock on the file for as long as it runs.
         return isinstance(e, BlockingIOError)
     return False
 
@@ -155,21 +168,16 @@ class Journal:
         if event.kind == "run-started":
             event = event.model_copy(update={"job": os.environ.get(JOB_VARIABLE, ""), "message": self._operator})
         line = event.model_dump_json(exclude_defaults=True).encode() + b"\n"
-        if event.kind == "run-started" and len(line) > MAX_BYTES // 2:
+        plan_limit = MAX_BYTES // 2
+        if event.kind == "run-started" and len(line) > plan_limit:
             raise InputError(
-                f"the plan is too large for a journal: {len(line) >> 20} MB, the limit is {MAX_BYTES >> 21} MB",
+                f"the plan is too large for a journal: {len(line) // _MB} MB, the limit is {plan_limit // _MB} MB",
                 hint="change fewer hosts at a time; nothing was changed",
             )
-        written = self._length
         try:
             if event.kind in {"run-started", "step-intent", "undo-intent"}:
                 self._reserve()
-            while line:
-                count = os.write(self._descriptor, line)
-                written += count
-                line = line[count:]
-            os.fsync(self._descriptor)
-            self._length = written
+            self._append(line)
             self.recorded.append(event)
         except OSError as e:
             # Half a line would make the rest of the journal unreadable.
@@ -180,7 +188,17 @@ class Journal:
                 hint="the run stops before its next step; free some space, then run the same command again",
             ) from e
 
+    def _append(self, line: bytes) -> None:
+        """Write ``line`` and flush it to the disk; only then does it count in the journal's length."""
+        unwritten = line
+        while unwritten:
+            count = os.write(self._descriptor, unwritten)
+            unwritten = unwritten[count:]
+        os.fsync(self._descriptor)
+        self._length += len(line)
+
     def _reserve(self) -> None:
+        """Reserve disk space for the events of the next step; raises OSError if the disk is full."""
         try:
             os.posix_fallocate(self._descriptor, self._length, RESERVED_BYTES)
         except OSError as e:

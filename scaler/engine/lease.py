@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 # Renewals per lease duration: every 10 s for 60 s, so five renewals in a row may fail.
 RENEWALS = 6
 _ATTEMPTS = 4
-_RELEASES = 3
+_RELEASE_ATTEMPTS = 3
 UNLOCK = "check that no run is changing this cluster, then: scaler unlock --i-checked"
 
 
@@ -41,13 +41,16 @@ class Lease:
     def __init__(
         self, kube: Kube, clock: Clock, cluster: str, holder: Holder, seconds: int, planned_at: str | None = None
     ) -> None:
-        self._kube, self._clock = kube, clock
-        self._cluster, self._holder, self._seconds = cluster, holder, seconds
+        self._kube = kube
+        self._clock = clock
+        self._cluster = cluster
+        self._holder = holder
+        self._seconds = seconds
         self._planned_at = planned_at
         self._mutex = threading.Lock()
         self._held: Held | None = None
-        self._written = False
-        self._lost = ""
+        self._write_was_sent = False
+        self._why_lost = ""
         self._renewed_at = (0.0, 0.0)
 
     def take(self, may_follow: Callable[[Held], bool]) -> None:
@@ -56,22 +59,27 @@ class Lease:
         Raises LockedError with the holder, and StalePlanError if another run has held the Lease since planning started.
         If a response was lost, the Lease is read again to find out who holds it.
         """
+        retry(
+            self._clock,
+            lambda: self._try_to_take(may_follow),
+            when=lambda e: isinstance(e, LeaseChangedError | UnreachableError),
+            attempts=_ATTEMPTS,
+        )
 
-        def attempt() -> None:
-            seen = lease.read(self._kube)
-            ours = seen.held is not None and self._is_ours(seen.held)
-            if seen.held and not ours and not may_follow(seen.held):
-                raise self._refusal(seen.held)
-            if not ours and self._planned_at not in {None, seen.version}:
+    def _try_to_take(self, may_follow: Callable[[Held], bool]) -> None:
+        """Read the Lease, and write this run as its holder, unless another run holds it or has outdated the plan."""
+        current = lease.read(self._kube)
+        # An earlier attempt may have succeeded although its response was lost.
+        is_ours = current.held is not None and self._is_ours(current.held)
+        if not is_ours:
+            if current.held and not may_follow(current.held):
+                raise self._refusal(current.held)
+            if self._planned_at is not None and self._planned_at != current.version:
                 raise StalePlanError(
                     f"another run changed cluster {self._cluster} after this one was planned",
                     hint="run the same command again; nothing was changed",
                 )
-            self._write(seen.version)
-
-        retry(
-            self._clock, attempt, when=lambda e: isinstance(e, LeaseChangedError | UnreachableError), attempts=_ATTEMPTS
-        )
+        self._write(current.version)
 
     def renew(self) -> None:
         """Renew the Lease; if another run holds it, ``must_hold`` raises an error from then on.
@@ -79,30 +87,35 @@ class Lease:
         Raises ScalerError if the Lease could not be written.
         """
         with self._mutex:
-            if self._held is None or self._lost:
+            if self._held is None or self._why_lost:
                 return
             try:
                 self._write(self._held.version)
             except LeaseChangedError:
                 # Another run wrote the Lease, or this run did and the response was lost: read who holds it.
-                found = lease.inspect(self._kube)
-                if found and self._is_ours(found):
-                    self._write(found.version)
+                held = lease.inspect(self._kube)
+                if held and self._is_ours(held):
+                    self._write(held.version)
                 else:
-                    who = found.describe(self._clock.now()) if found else "nobody: it was deleted"
-                    self._lost = f"the lease of cluster {self._cluster} is held by {who}"
+                    who = held.describe(self._clock.now()) if held else "nobody: it was deleted"
+                    self._why_lost = f"the lease of cluster {self._cluster} is held by {who}"
 
     def must_hold(self) -> None:
         """Raise LockedError if another run holds the Lease, or if it expired because it could not be renewed."""
-        why, hint = "", "check that the API answers"
-        if self._age() > 2 * self._seconds / RENEWALS:
+        why = ""
+        hint = "check that the API answers"
+        period = self._seconds / RENEWALS
+        if self._age() > 2 * period:
+            # The thread that renews the Lease has missed a turn.
             try:
                 self.renew()
             except ScalerError as e:
-                why, hint = f": {e.message}", e.hint if isinstance(e, EtcdFullError) else hint
-        if self._lost:
+                why = f": {e.message}"
+                if isinstance(e, EtcdFullError):
+                    hint = e.hint
+        if self._why_lost:
             raise LockedError(
-                f"{self._lost}; aborting the run",
+                f"{self._why_lost}; aborting the run",
                 hint="check what the other run did, then run the same command again",
             )
         if self._age() >= self._seconds:
@@ -115,44 +128,50 @@ class Lease:
     def release(self) -> None:
         """Release the Lease if this run still holds it; raises UnreachableError if the API does not answer."""
         with self._mutex:
-            if not self._written or self._lost:
+            if not self._write_was_sent or self._why_lost:
                 return
-            for attempt in reversed(range(_RELEASES)):
+            for attempt in range(1, _RELEASE_ATTEMPTS + 1):
                 try:
-                    found = self._held or lease.inspect(self._kube)
-                    if found and self._is_ours(found):
-                        lease.free(self._kube, found)
+                    held = self._held or lease.inspect(self._kube)
+                    if held and self._is_ours(held):
+                        lease.free(self._kube, held)
                 except (LeaseChangedError, UnreachableError) as e:
                     # Another run wrote the Lease, or this run did and the response was lost: read it again.
-                    if not attempt and not isinstance(e, LeaseChangedError):
+                    if attempt == _RELEASE_ATTEMPTS and not isinstance(e, LeaseChangedError):
                         raise
                     self._held = None
                 else:
                     self._held = None
                     return
 
-    def _is_ours(self, found: Held) -> bool:
-        return found.holder.identity == self._holder.identity
+    def _is_ours(self, held: Held) -> bool:
+        """Return whether this run is the holder."""
+        return held.holder.identity == self._holder.identity
 
     def _write(self, version: str) -> None:
+        """Write this run as the holder if the Lease still has ``version``; its age counts from before the request."""
         now = self._read_clocks()
-        self._written = True
+        self._write_was_sent = True
         self._held = lease.write(self._kube, self._holder, self._seconds, self._clock.now(), version)
         self._renewed_at = now
 
     def _read_clocks(self) -> tuple[float, float]:
+        """Return the seconds of the monotonic clock and of the wall clock."""
         return self._clock.monotonic(), self._clock.now().timestamp()
 
     def _age(self) -> float:
         """Return the seconds since the last renewal, by both clocks: the monotonic one stops during a suspend."""
-        return max(now - then for now, then in zip(self._read_clocks(), self._renewed_at, strict=True))
+        monotonic_now, wall_now = self._read_clocks()
+        monotonic_then, wall_then = self._renewed_at
+        return max(monotonic_now - monotonic_then, wall_now - wall_then)
 
-    def _refusal(self, found: Held) -> LockedError:
+    def _refusal(self, held: Held) -> LockedError:
+        """Return the error for a Lease that another run holds; the hint depends on whether it has expired."""
         now = self._clock.now()
         hint = "that run was killed or has lost its connection"
-        if found.ends_in(now) > 0:
+        if held.ends_in(now) > 0:
             hint = "wait until that run has ended, then try again; if its process no longer exists"
-        return LockedError(f"cluster {self._cluster} is being changed: {found.describe(now)}", hint=f"{hint}: {UNLOCK}")
+        return LockedError(f"cluster {self._cluster} is being changed: {held.describe(now)}", hint=f"{hint}: {UNLOCK}")
 
 
 @contextmanager
@@ -163,6 +182,7 @@ def hold_lease(
     ended = threading.Event()
 
     def renew() -> None:
+        """Renew the Lease periodically until the run has ended."""
         period = seconds / RENEWALS
         wait = period
         while not ended.wait(wait):

@@ -42,17 +42,17 @@ def locked(cluster: str, doing: str) -> Iterator[None]:
         lock.acquire(timeout=0)
     except Timeout:
         holder = _read_holder(cluster)
+        by_whom = holder.sentence if holder else "by a command that has just started"
         raise LockedError(
-            f"cluster {cluster} is being changed: "
-            f"{holder.sentence if holder else 'by a command that has just started'}",
+            f"cluster {cluster} is being changed: {by_whom}",
             hint="wait until that run has ended, then try again",
         ) from None
     try:
-        _write(cluster, this_process(doing, datetime.now(UTC)))
+        _write_holder(cluster, this_process(doing, datetime.now(UTC)))
         orphans.kill_orphans()
         yield
     finally:
-        _path(cluster).unlink(missing_ok=True)
+        _holder_path(cluster).unlink(missing_ok=True)
         lock.release()
 
 
@@ -70,7 +70,7 @@ def note_run(cluster: str, run: str) -> None:
     """Record the name of the run for the lock, if this process holds it."""
     holder = _read_holder(cluster)
     if holder and holder.pid == os.getpid():
-        _write(cluster, holder.model_copy(update={"run": run}))
+        _write_holder(cluster, holder.model_copy(update={"run": run}))
 
 
 def inspect(cluster: str) -> Holder | None:
@@ -83,24 +83,25 @@ def is_held(lock: Path, pid: int) -> bool:
     """Return whether a process has locked the file; without /proc/locks, whether the process ``pid`` is running."""
     try:
         file = lock.stat()
-        where = f"{os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino}"
-        held = [line.split() for line in _LOCKS.read_text(encoding="ascii").splitlines()]
+        file_id = f"{os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino}"
+        locks = [line.split() for line in _LOCKS.read_text(encoding="ascii").splitlines()]
     except FileNotFoundError:
         return lock.exists() and alive(pid)
     # Example: "1: FLOCK ADVISORY WRITE 1234 fd:01:5678 0 EOF"; a process that waits for the lock has "->" after "1:".
-    return any(where in words for words in held if "->" not in words)
+    return any(file_id in fields for fields in locks if "->" not in fields)
 
 
-def _path(cluster: str) -> Path:
+def _holder_path(cluster: str) -> Path:
     return state_dir() / cluster / "lock.holder"
 
 
 def _read_holder(cluster: str) -> Holder | None:
+    """Return the recorded holder of the lock; None if its file is missing or invalid."""
     try:
-        return Holder.model_validate_json(_path(cluster).read_text(encoding="utf-8"))
+        return Holder.model_validate_json(_holder_path(cluster).read_text(encoding="utf-8"))
     except (OSError, ValidationError):
         return None
 
 
-def _write(cluster: str, holder: Holder) -> None:
-    write_atomically(_path(cluster), holder.model_dump_json().encode(), mode=0o600)
+def _write_holder(cluster: str, holder: Holder) -> None:
+    write_atomically(_holder_path(cluster), holder.model_dump_json().encode(), mode=0o600)

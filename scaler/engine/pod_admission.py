@@ -24,6 +24,9 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import Kube
     from scaler.plan.plan import AnyPlan
 
+    # Submits test pods to the cluster's admission, and returns a warning.
+    _Attempt = Callable[[admission.Needed], str]
+
 
 class Connected(Protocol):
     """What this module needs of a session."""
@@ -38,33 +41,35 @@ class Connected(Protocol):
 
 def predict(session: Connected, plan: AnyPlan) -> str:
     """Try the test pods of a plan that is only shown, and create nothing; return a warning, or raise PreflightError."""
-    needed = _needed(session, plan)
+    needed = _needed_pods(session, plan)
     if needed is None:
         return ""
-    where = _namespace(session, "plan")
-    return _try_all(plan, needed, lambda pods: admission.predict(where, pods), runs=False)
+    namespace = _namespace(session, "plan")
+    return _try_all(plan, needed, lambda pods: admission.predict(namespace, pods), will_run=False)
 
 
 def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
     """Try the test pods in a namespace like that of the ``run``; return a warning, or raise PreflightError."""
-    needed = _needed(session, plan)
+    needed = _needed_pods(session, plan)
     if needed is None:
         return ""
-    where, opened = _namespace(session, f"{run}-plan"), False
+    namespace = _namespace(session, f"{run}-plan")
+    opened = False
 
     def attempt(pods: admission.Needed) -> str:
+        """Try ``pods``; the namespace is opened for the first attempt."""
         nonlocal opened
         if not opened:
-            where.open()
+            namespace.open()
             opened = True
-        admission.try_pods(where, pods)
+        admission.try_pods(namespace, pods)
         return ""
 
     try:
         # The steps report what they could not test.
-        _try_all(plan, needed, attempt, runs=True)
+        _try_all(plan, needed, attempt, will_run=True)
     finally:
-        warning = where.clean_up() if opened and where.temporary else ""
+        warning = namespace.clean_up() if opened and namespace.temporary else ""
     return warning
 
 
@@ -72,28 +77,51 @@ def _namespace(session: Connected, run: str) -> ScratchNamespace:
     return ScratchNamespace(session.kube, session.clock, run, session.cluster.settings.verify_pods)
 
 
-def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: Callable[[admission.Needed], str], *, runs: bool) -> str:
-    """Try the pods of the drain, which no option skips, then those of the smoke tests; return a warning."""
-    warning = limit = ""
+def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: _Attempt, *, will_run: bool) -> str:
+    """Try the test pods of the drain, which no option skips, then those of the smoke tests; return a warning."""
+    drain_warning = ""
+    caveat = ""
+    if needed.drains:
+        drain_pods = needed._replace(joining=())
+        try:
+            drain_warning = attempt(drain_pods)
+        except RefusedError as e:
+            if _is_retried_later(e, plan, needed, will_run=will_run):
+                caveat = " (the new node joins, but the old one is drained only once the webhook answers)"
+            # A drain continues without its check, and warns, if the kubeconfig may not create namespaces.
+            elif not isinstance(e, NotAllowedError):
+                raise _refusal(e) from e
+    if not needed.joining:
+        return drain_warning
+    smoke_test_pods = needed._replace(drains=False)
+    return _try_smoke_tests(plan, smoke_test_pods, attempt, caveat) or drain_warning
+
+
+def _is_retried_later(error: RefusedError, plan: AnyPlan, needed: admission.Needed, *, will_run: bool) -> bool:
+    """Return whether ``error`` is a webhook that is down, and that the check before the drain will try again."""
+    if not error.webhook_is_down:
+        return False
+    if needed.joining:
+        # A node that has joined by then may run the webhook's pods.
+        return _joins_before_drain(plan)
+    return will_run and error.what == PODS
+
+
+def _try_smoke_tests(plan: AnyPlan, pods: admission.Needed, attempt: _Attempt, caveat: str) -> str:
+    """Try the ``pods`` of the smoke tests, and return a warning; ``caveat`` is added to the text about skipping them.
+
+    If the cluster refuses the pods, raises PreflightError, unless the nodes can and may join untested.
+    """
     try:
-        warning = attempt(needed._replace(joining=())) if needed.drains else ""
-    except RefusedError as e:
-        # The check before the drain tries a webhook again; a node that has joined by then may run the webhook's pods.
-        retried = e.webhook_is_down and (_joins_before_drain(plan) if needed.joining else runs and e.what == PODS)
-        # A drain continues without its check, and warns, if the kubeconfig may not create namespaces.
-        if not retried and not isinstance(e, NotAllowedError):
-            raise _refusal(e) from e
-        limit = " (the new node joins, but the old one is drained only once the webhook answers)" if retried else ""
-    try:
-        return (attempt(needed._replace(drains=False)) if needed.joining else "") or warning
+        return attempt(pods)
     except (RefusedError, KubeError) as e:
         refused = e if isinstance(e, RefusedError) else refused_pods([e])
         if blocks_joins(e):
             raise _refusal(refused) from e
         if plan.allow_untested:
-            return f"smoke tests that cannot run are left for later{limit}: {refused.message}"
+            return f"smoke tests that cannot run are left for later{caveat}: {refused.message}"
         how = "set allow_untested: true in the job's action" if os.environ.get(JOB_VARIABLE) else "add --allow-untested"
-        raise _refusal(refused, f"; to continue without the smoke tests, {how}{limit}") from e
+        raise _refusal(refused, f"; to continue without the smoke tests, {how}{caveat}") from e
 
 
 def _refusal(error: RefusedError, way_out: str = "") -> PreflightError:
@@ -101,24 +129,38 @@ def _refusal(error: RefusedError, way_out: str = "") -> PreflightError:
 
 
 def _joins_before_drain(plan: AnyPlan) -> bool:
+    """Return whether the plan tests a new node before it prepares its first drain."""
     first = next(spec for spec in plan.steps if spec.has("smoke-tests", "checks-pod-start"))
     return first.has("smoke-tests")
 
 
-def _needed(session: Connected, plan: AnyPlan) -> admission.Needed | None:
+def _needed_pods(session: Connected, plan: AnyPlan) -> admission.Needed | None:
     """Return the test pods that the plan starts; None if there are none, or if there is no cluster to try them on."""
     if plan.creates_cluster or plan.without_api:
         return None
-    settings, drains = session.cluster.settings, bool(plan.batches("checks-pod-start"))
+    settings = session.cluster.settings
+    drains = bool(plan.batches("checks-pod-start"))
+    # One entry for each node that is tested: its taints.
     joining: list[tuple[Taint, ...]] = []
     if isinstance(plan, Plan):
-        # Masters join one at a time, workers together.
-        together = max(plan.batches("smoke-tests"), key=len, default=())
-        tainted = startup_taint.choose_nodes(session.kube, plan)
-        for name in together:
-            hold = (startup_taint.TAINT, CORDON) if name in tainted else (CORDON,)
-            taints = labels_and_taints(settings.pools, plan.host(name).pool, None).taints
-            joining.append((*hold, *(Taint.model_validate(taint.model_dump()) for taint in taints)))
+        joining = _taints_of_joining_nodes(session, plan)
     elif isinstance(plan, PoolPlan) and plan.wants.verify:
-        joining = [()] * max((plan.wants.size or 0) - len(plan.wants.verify.before), 1)
-    return admission.Needed(settings.verify_image, joining, drains) if joining or drains else None
+        new_nodes = (plan.wants.size or 0) - len(plan.wants.verify.before)
+        joining = [() for _ in range(max(new_nodes, 1))]
+    if not joining and not drains:
+        return None
+    return admission.Needed(settings.verify_image, joining, drains)
+
+
+def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint, ...]]:
+    """Return the taints that each node of the plan's largest batch has during its smoke tests."""
+    # Masters join one at a time, workers together.
+    largest_batch = max(plan.batches("smoke-tests"), key=len, default=())
+    with_startup_taint = startup_taint.choose_nodes(session.kube, plan)
+    all_taints = []
+    for name in largest_batch:
+        taints = [startup_taint.TAINT, CORDON] if name in with_startup_taint else [CORDON]
+        pool_taints = labels_and_taints(session.cluster.settings.pools, plan.host(name).pool, None).taints
+        taints += [Taint.model_validate(taint.model_dump()) for taint in pool_taints]
+        all_taints.append(tuple(taints))
+    return all_taints

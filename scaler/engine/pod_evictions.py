@@ -18,7 +18,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Drain
 
 # In a cluster with more nodes, the pods of all are read only if the newest ones have too little room.
-_MANY, _NEWEST = 100, 16
+_MANY = 100
+_NEWEST = 16
 
 
 def read_workload(session: Runner, state: ClusterState, names: Iterable[str] | None = None) -> Workload:
@@ -45,17 +46,28 @@ def check_drain(
     leaving = {name for name in names if state.node(name)}
     if not leaving:
         return Forecast()
-    complete = workload is not None or joining
+    may_read_more = workload is None and not joining
     workload = workload or read_workload(session, state, leaving)
-    workload = replace(workload, budgets=()) if dead else workload
+    if dead:
+        workload = replace(workload, budgets=())
     result = forecast(workload, leaving, drain, joining=joining)
-    if not (result.fits or complete) and len(state.nodes) > _MANY:
+    if may_read_more and not result.fits:
+        result = _forecast_with_other_nodes(session, state, workload, leaving, drain)
+    if not dead:
+        obstacles.refuse(result.obstacles)
+    return result
+
+
+def _forecast_with_other_nodes(
+    session: Runner, state: ClusterState, workload: Workload, leaving: set[str], drain: Drain
+) -> Forecast:
+    """Read the pods of the nodes that stay, and predict the drain; in a large cluster, try the newest nodes first."""
+    if len(state.nodes) > _MANY:
         usable = [node for node in state.nodes if node.takes_pods and node.name not in leaving]
         newest = sorted(usable, key=lambda node: str(node.metadata.created))[-_NEWEST:]
         sample = pods.by_node(session.kube, state.nodes, [node.name for node in newest])
         result = forecast(replace(workload, pods={**workload.pods, **sample}), leaving, drain)
-    if not (result.fits or complete):
-        result = forecast(replace(workload, pods=pods.by_node(session.kube, state.nodes)), leaving, drain)
-    if not dead:
-        obstacles.refuse(result.obstacles)
-    return result
+        if result.fits:
+            return result
+    all_pods = pods.by_node(session.kube, state.nodes)
+    return forecast(replace(workload, pods=all_pods), leaving, drain)

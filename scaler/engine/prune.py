@@ -25,10 +25,11 @@ class Pruning(NamedTuple):
 
 def choose(all_runs: Sequence[Run], *, ended_before: datetime | None, keep: int) -> Pruning:
     """Return the runs that ended before a time and are not among the newest ``keep``, unless they are still needed."""
-    beyond = all_runs[: max(0, len(all_runs) - keep)]
-    old = {run.name: run for run in beyond if ended_before is None or _end_time(run) < ended_before}
+    candidates = all_runs[: max(0, len(all_runs) - keep)]
+    old = {run.name: run for run in candidates if ended_before is None or _end_time(run) < ended_before}
     # A Lease that was not released is taken over only if its holder has a journal here.
-    reasons = _reasons(all_runs, old, {run.name: "it is the newest run" for run in all_runs[-1:]})
+    newest = {run.name: "it is the newest run" for run in all_runs[-1:]}
+    reasons = _reasons(all_runs, old, newest)
     return Pruning(
         delete=tuple(run for name, run in old.items() if name not in reasons),
         kept={name: reasons[name] for name in old if name in reasons},
@@ -36,28 +37,38 @@ def choose(all_runs: Sequence[Run], *, ended_before: datetime | None, keep: int)
 
 
 def needed(all_runs: Sequence[Run]) -> set[str]:
-    """Return the runs that are unfinished, and those that these need."""
-    return set(_reasons(all_runs, {run.name: run for run in all_runs}, {}))
+    """Return the names of the runs that are unfinished, and of all runs that an unfinished one needs."""
+    by_name = {run.name: run for run in all_runs}
+    return set(_reasons(all_runs, old=by_name, given={}))
 
 
 def related_to(names: Collection[str], all_runs: Sequence[Run]) -> set[str]:
-    """Return ``names``, and the runs that continued, finished or rolled back one of the result, or the reverse."""
-    related, found = _related(all_runs), set(names)
-    pending = list(found)
-    for name in pending:
-        pending += related[name] - found
-        found |= related[name]
-    return found
+    """Return the runs ``names`` with all runs that continuations and rollbacks link to them, also indirectly."""
+    links = _related(all_runs)
+    reached = set(names)
+    pending = list(reached)
+    while pending:
+        new_names = links[pending.pop()] - reached
+        reached |= new_names
+        pending += new_names
+    return reached
 
 
 def _reasons(all_runs: Sequence[Run], old: Mapping[str, Run], given: Mapping[str, str]) -> dict[str, str]:
-    """Return why runs are kept: for a ``given`` reason, for their own, or for one that stays and is not ``old``."""
-    known = History(all_runs)
-    reasons = {**given, **{run.name: why for run in all_runs if (why := _reason_to_keep(run, known))}}
+    """Return why runs must be kept, by name; the ``old`` runs are the candidates for deletion.
+
+    A run is kept for a ``given`` reason, because of its own state, or because a run that stays needs it.
+    """
+    history = History(all_runs)
+    reasons = dict(given)
+    for run in all_runs:
+        if why := _reason_to_keep(run, history):
+            reasons[run.name] = why
     related = _related(all_runs)
     staying = [run for run in all_runs if run.name in reasons or run.name not in old]
+    # The list grows during the loop: a run that is kept may need further runs.
     for run in staying:
-        later = known.changed_later(run) if run.plan else known.finished_later(run)
+        later = history.changed_later(run) if run.plan else history.finished_later(run)
         for name in sorted({*related[run.name], *later.values()}):
             if name in old and name not in reasons:
                 reasons[name] = f"run {run.name} needs it"
@@ -66,17 +77,19 @@ def _reasons(all_runs: Sequence[Run], old: Mapping[str, Run], given: Mapping[str
 
 
 def _end_time(run: Run) -> datetime:
+    """Return the time of the run's last event, or of its file if no event can be read."""
     return run.last.at if run.last else datetime.fromtimestamp(run.path.lstat().st_mtime, UTC)
 
 
-def _reason_to_keep(run: Run, known: History) -> str:
+def _reason_to_keep(run: Run, history: History) -> str:
+    """Return why the state of ``run`` itself forbids deleting its journal; empty if it does not."""
     if run.running:
         return "it is running"
-    if known.is_unfinished(run):
+    if history.is_unfinished(run):
         return "it is unfinished"
     # replace-master accepts a new host that is a master already only if a journal shows why it is one.
     if run.plan and run.plan.joins and run.finished:
-        staying = set(run.hosts) - run.finished - known.finished_later(run).keys()
+        staying = set(run.hosts) - run.finished - history.finished_later(run).keys()
         if staying:
             return f"it has not removed {', '.join(sorted(staying))} yet"
     return ""
@@ -91,8 +104,10 @@ def _related(all_runs: Sequence[Run]) -> dict[str, set[str]]:
     related: dict[str, set[str]] = defaultdict(set)
     chains = Chains()
     for run in all_runs:
-        named = {run.plan.resumes, run.plan.rolls_back} - {""} if run.plan else set()
-        for earlier in chains.add(run) | named:
+        earlier_names = chains.add(run)
+        if run.plan:
+            earlier_names |= {name for name in (run.plan.resumes, run.plan.rolls_back) if name}
+        for earlier in earlier_names:
             related[run.name].add(earlier)
             related[earlier].add(run.name)
     return related

@@ -33,10 +33,10 @@ JUMP_SECONDS = 2.0
 class Outcome:
     """Describe how a run ended.
 
-    ``left`` are the hosts that could not be rolled
-    back, both with the reason. ``waiting`` are hosts with steps that were not started. ``later`` names what could not
-    be reached and does not stop a run, like the load balancer on one worker. ``warnings`` are about other things to
-    repair. ``causes`` are the exceptions of steps that raised one, by host.
+    ``failed`` are the hosts on which a step failed, and ``left`` the hosts that could not be rolled back, both with the
+    reason. ``waiting`` are hosts with steps that were not started. ``later`` names what could not be reached and does
+    not stop a run, like the load balancer on one worker. ``warnings`` are about other things to repair. ``causes`` are
+    the exceptions of steps that raised one, by host.
     """
 
     run: str
@@ -77,13 +77,13 @@ class Engine:
         # Reentrant, since a signal may arrive while an event is being sent.
         self._sending = threading.RLock()
         self._failed: dict[str, str] = {}
-        self._left: dict[str, str] = {}
+        self._not_undone: dict[str, str] = {}
         self._causes: dict[str, ScalerError] = {}
         self._begun: list[StepSpec] = []
-        self._before = before or EarlierRuns()
-        self._committed = self._before.committed()
+        self._earlier_runs = before or EarlierRuns()
+        self._committed = self._earlier_runs.committed()
         # The hosts that passed a step which cannot be undone in this run, and those that a failure of another stopped.
-        self._passed: set[str] = set()
+        self._newly_committed: set[str] = set()
         self._stopped: set[str] = set()
         self._seconds: dict[str, float] = {}
         self._offset = self._clock_offset()
@@ -94,8 +94,8 @@ class Engine:
     def run(self) -> Outcome:
         """Run every step; the outcome has the failed hosts. An interruption undoes nothing and raises AbortedError."""
         plan = self._context.plan
-        with self._reporting(plan, self._next_moves):
-            # For ``finish``, if no step runs.
+        with self._reporting(plan, self._continuation_hint):
+            # The context's ``finish`` reports messages and facts even if no step runs.
             self._report_for("", ())
             try:
                 for spec in plan.steps:
@@ -112,7 +112,9 @@ class Engine:
 
         In the outcome, ``succeeded`` are the hosts on which all steps of the earlier run were undone.
         """
-        self._begun = [StepSpec(step=step, hosts=(name,)) for name, started in begun.items() for step in started]
+        self._begun = []
+        for name, started in begun.items():
+            self._begun += [StepSpec(step=step, hosts=(name,)) for step in started]
         self._committed = dict(keeps)
         with self._reporting(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:
@@ -121,14 +123,15 @@ class Engine:
                 self._check_clock()
                 self._undo(host)
         self._context.finish()
-        self._failed = dict(self._left)
-        return self._finish(tuple(host.name for host in plan.hosts if host.name not in self._left))
+        self._failed = dict(self._not_undone)
+        rolled_back = tuple(host.name for host in plan.hosts if host.name not in self._not_undone)
+        return self._finish(rolled_back)
 
     @contextmanager
     def _reporting(self, plan: AnyPlan, hint: Callable[[], str]) -> Iterator[None]:
         """Send the first event, and the last one if an error ends the run; ``hint`` says how to continue then."""
         names = [host.name for host in plan.hosts]
-        continues = {host: tuple(run.name for run in chain) for host, chain in self._before.runs.items()}
+        continues = self._earlier_runs.names_by_host()
         self._send("run-started", hosts=names, data=plan.to_json(), version=VERSION, continues=continues)
         try:
             with self.interrupts.listening(), self.interrupts.abortable(self._announce_stop):
@@ -142,13 +145,19 @@ class Engine:
             self._send("run-ended", message="aborted by a second interruption", data={"status": "aborted"})
             raise AbortedError(f"aborted in the middle of run {self._run}", hint=hint()) from None
 
-    def _next_moves(self) -> str:
+    def _continuation_hint(self) -> str:
+        """Return the commands that resume this run and, if any host allows it, roll it back."""
         plan = self._context.plan
-        begun = {host.name: [spec.step for spec in self._begun if host.name in spec.hosts] for host in plan.hosts}
-        undoable = any(name not in self._committed and not commit_reason(plan, own, ()) for name, own in begun.items())
+        uncommitted = [host.name for host in plan.hosts if host.name not in self._committed]
+        undoable = any(not commit_reason(plan, self._begun_on(name), completed=()) for name in uncommitted)
         return plan.next_commands(self._run, undoable=undoable)
 
+    def _begun_on(self, name: str) -> list[str]:
+        """Return the steps that this run has started on the host ``name``, in order."""
+        return [spec.step for spec in self._begun if name in spec.hosts]
+
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
+        """Build the outcome, with the smoke tests that are left for later, and send the run's last event."""
         for name, why in self._context.untested.items():
             if name not in self._failed:
                 self._context.postpone(name, why)
@@ -156,7 +165,7 @@ class Engine:
             run=self._run,
             succeeded=succeeded,
             failed=self._failed,
-            left=self._left,
+            left=self._not_undone,
             seconds=self._seconds,
             measures=self._context.measures,
             later=self._context.later,
@@ -164,76 +173,104 @@ class Engine:
             waiting=self._waiting(),
             causes=self._causes,
         )
-        status, message = ("failed", "some hosts failed") if self._failed else ("done", "done")
-        notes = [f"warning: {each}" for each in outcome.warnings]
-        notes += [f"later: {name}: {why}" for name, why in outcome.later.items()]
-        data = {"status": status, **({"notes": notes} if notes else {})}
-        self._send("run-ended", hosts=outcome.succeeded, message=message, data=data)
+        self._send_end(outcome)
         return outcome
+
+    def _send_end(self, outcome: Outcome) -> None:
+        """Send the last event, with the status, the warnings and the work that is left for later."""
+        message = "some hosts failed" if outcome.failed else "done"
+        data: dict[str, Any] = {"status": "failed" if outcome.failed else "done"}
+        notes = [f"warning: {warning}" for warning in outcome.warnings]
+        notes += [f"later: {name}: {why}" for name, why in outcome.later.items()]
+        if notes:
+            data["notes"] = notes
+        self._send("run-ended", hosts=outcome.succeeded, message=message, data=data)
 
     def _succeeded(self) -> tuple[str, ...]:
         """Return the hosts on which all steps succeeded."""
         plan = self._context.plan
         if self._failed and plan.on_failure in {"stop", "undo-all"}:
             return ()
-        out = {*self._waiting(), *self._failed}
-        return tuple(host.name for host in plan.hosts if host.name not in out)
+        unfinished = {*self._waiting(), *self._failed}
+        return tuple(host.name for host in plan.hosts if host.name not in unfinished)
 
     def _waiting(self) -> tuple[str, ...]:
         """Return the hosts that have not failed and have steps that were not started."""
         if self._failed and self._context.plan.on_failure == "undo-all":
             return ()
         begun = set(self._begun)
-        ahead = {name for spec in self._context.plan.steps if spec not in begun for name in spec.hosts}
-        waiting = (ahead | self._stopped) - set(self._failed)
+        waiting = set(self._stopped)
+        for spec in self._context.plan.steps:
+            if spec not in begun:
+                waiting.update(spec.hosts)
+        waiting -= set(self._failed)
         return tuple(host.name for host in self._context.plan.hosts if host.name in waiting)
 
     def _run_step(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Run one step on the hosts that have not failed; return whether the run continues."""
-        hosts = [plan.named(name) for name in spec.hosts if name not in self._failed and name not in self._stopped]
-        if not hosts:
+        names = [name for name in spec.hosts if name not in self._failed and name not in self._stopped]
+        if not names:
             return True
-        names = [host.name for host in hosts]
+        hosts = [plan.named(name) for name in names]
+        self._begin_step(spec, names)
+
+        began = self._context.clock.monotonic()
+        failures = self._apply(spec, hosts)
+        seconds = self._context.clock.monotonic() - began
+        self._seconds[spec.step] = self._seconds.get(spec.step, 0.0) + seconds
+
+        succeeded = [name for name in names if name not in failures]
+        self._record_results(spec.step, succeeded, failures)
+        if failures:
+            self._handle_failures(plan, failures)
+        self._send("step-done", spec.step, succeeded, self._context.step_result, data=self._changed_roster())
+        self._context.step_result = ""
+        other_hosts_continue = plan.on_failure in {"isolate", "undo"}
+        return not failures or other_hosts_continue
+
+    def _begin_step(self, spec: StepSpec, names: Sequence[str]) -> None:
+        """Check the clock and the Lease, then record that the step starts on the hosts ``names``."""
         self._check_clock()
         self._context.fence()
         self._send("step-intent", spec.step, names, data=self._changed_roster())
         self._report_for(spec.step, names)
         self._begun.append(spec)
-        began = self._context.clock.monotonic()
-        failures = self._apply(spec, hosts)
-        seconds = self._context.clock.monotonic() - began
-        self._seconds[spec.step] = self._seconds.get(spec.step, 0.0) + seconds
+
+    def _record_results(self, step: str, succeeded: Sequence[str], failures: Failures) -> None:
+        """Report the failed hosts; if ``step`` cannot be undone, record that the other hosts have passed it."""
         for name, reason in failures.items():
             self._failed[name] = reason
-            self._send("host-failed", spec.step, [name], reason)
-        if why := steps.find(spec.step).commits:
-            self._committed |= dict.fromkeys(set(names) - set(failures), why)
-            self._passed |= set(names) - set(failures)
-        if failures:
-            self._handle_failures(plan, failures)
-        done = [name for name in names if name not in failures]
-        self._send("step-done", spec.step, done, self._context.step_result, data=self._changed_roster())
-        self._context.step_result = ""
-        return not failures or plan.on_failure in {"isolate", "undo"}
+            self._send("host-failed", step, [name], reason)
+        if why_irreversible := steps.find(step).commits:
+            self._committed |= dict.fromkeys(succeeded, why_irreversible)
+            self._newly_committed.update(succeeded)
 
     def _changed_roster(self) -> dict[str, Any]:
         """Return the cluster's members as the data of an event, unless an earlier event has the same ones."""
-        before, self._roster = self._roster, self._context.roster()
-        return {roster.KEY: self._roster.model_dump(mode="json")} if self._roster and self._roster != before else {}
+        previous = self._roster
+        self._roster = self._context.roster()
+        if not self._roster or self._roster == previous:
+            return {}
+        return {roster.KEY: self._roster.model_dump(mode="json")}
 
     def _handle_failures(self, plan: AnyPlan, failures: Collection[str]) -> None:
         """Roll back the hosts that failed, and as many others as ``plan.on_failure`` says."""
-        names = [] if plan.on_failure == "stop" else list(failures)
+        if plan.on_failure == "stop":
+            return
+        names = list(failures)
         if plan.on_failure == "undo-all":
             names = [host.name for host in plan.hosts]
         elif plan.on_failure == "undo":
-            # A host that cannot be rolled back is safest when it is finished.
-            others = set(self._waiting()) - self._passed - self._stopped
-            self._stopped |= others
-            begun = {name for spec in self._begun for name in spec.hosts}
-            names += [host.name for host in plan.hosts if host.name in others & begun]
+            names += self._stop_waiting_hosts(plan)
         for name in names:
             self._undo(plan.named(name))
+
+    def _stop_waiting_hosts(self, plan: AnyPlan) -> list[str]:
+        """Exclude the waiting hosts from further steps; return the ones on which a step was started."""
+        # A host that cannot be rolled back is safest when it is finished.
+        to_stop = set(self._waiting()) - self._newly_committed - self._stopped
+        self._stopped |= to_stop
+        return [host.name for host in plan.hosts if host.name in to_stop and self._begun_on(host.name)]
 
     def _announce_stop(self) -> None:
         """Send a notice that the run stops before its next step; an event that is being sent is completed first."""
@@ -244,6 +281,7 @@ class Engine:
             self._send("notice", message=message)
 
     def _clock_offset(self) -> float:
+        """Return the wall clock minus the monotonic clock; the result changes when the wall clock jumps."""
         return self._context.clock.now().timestamp() - self._context.clock.monotonic()
 
     def _check_clock(self) -> None:
@@ -265,6 +303,7 @@ class Engine:
         self._send("notice", message=f"{jumped} and agrees with the cluster's: the run continues")
 
     def _apply(self, spec: StepSpec, hosts: Sequence[Subject]) -> Failures:
+        """Apply the step, and return its failures; an error that it raises is the failure of all ``hosts``."""
         try:
             return steps.find(spec.step).apply(self._context, hosts)
         except ScalerError as e:
@@ -273,13 +312,11 @@ class Engine:
 
     def _undo(self, host: Subject) -> None:
         """Undo the steps started on ``host``, last one first; stop at a step that cannot be undone, and report it."""
-        kept = self._committed | self._context.held
-        if host.name in kept or isinstance(self._causes.get(host.name), UntestedError):
-            self._left[host.name] = kept.get(host.name, "its node has joined, and waits for its smoke tests")
-            self._send("host-left", hosts=[host.name], message=self._left[host.name])
+        why = self._why_kept(host.name)
+        if why is not None:
+            self._report_not_undone(host.name, why)
             return
-        own = (spec.step for spec in self._begun if host.name in spec.hosts)
-        begun = merge_steps(self._before.begun(host.name), own)
+        begun = merge_steps(self._earlier_runs.begun(host.name), self._begun_on(host.name))
         if not has_undo(begun):
             return
         self._context.fence()
@@ -288,16 +325,29 @@ class Engine:
             self._send("undo-intent", step, [host.name])
             self._report_for(step, [host.name])
 
-        step, why = undo(self._context, host, begun, announce)
-        if step:
-            plan = self._context.plan
-            cordons = plan.drain or plan.kind.effect != "maintenance"
-            self._left[host.name] = (
-                f"{why}{'; its node, if it has one, stays cordoned' if cordons else ''}; the next run continues"
-            )
-            self._send("host-left", step, [host.name], self._left[host.name])
-        else:
+        failed_step, why = undo(self._context, host, begun, announce)
+        if not failed_step:
             self._send("host-undone", hosts=[host.name])
+            return
+        plan = self._context.plan
+        if plan.drain or plan.kind.effect != "maintenance":
+            why += "; its node, if it has one, stays cordoned"
+        self._report_not_undone(host.name, f"{why}; the next run continues", failed_step)
+
+    def _why_kept(self, name: str) -> str | None:
+        """Return why the host ``name`` must not be rolled back; None if it may be."""
+        if name in self._context.held:
+            return self._context.held[name]
+        if name in self._committed:
+            return self._committed[name]
+        if isinstance(self._causes.get(name), UntestedError):
+            return "its node has joined, and waits for its smoke tests"
+        return None
+
+    def _report_not_undone(self, name: str, why: str, step: str = "") -> None:
+        """Record and report that the host ``name`` keeps changes; ``step`` is the one whose undo failed, if any."""
+        self._not_undone[name] = why
+        self._send("host-left", step, [name], why)
 
     def _report_for(self, step: str, names: Sequence[str]) -> None:
         """Send the messages and facts of the context as events of ``step``."""
@@ -313,6 +363,7 @@ class Engine:
         data: dict[str, Any] | None = None,
         **first: Any,  # noqa: ANN401 - fields that only a run's first event has
     ) -> None:
+        """Send one event to all observers, then the notice of a signal that arrived meanwhile."""
         event = Event(
             kind=kind,
             at=self._context.clock.now(),
@@ -331,10 +382,12 @@ class Engine:
             finally:
                 self._events_in_progress -= 1
         if self._delayed_notice and not self._events_in_progress:
-            message, self._delayed_notice = self._delayed_notice, ""
+            message = self._delayed_notice
+            self._delayed_notice = ""
             self._send("notice", message=message)
 
     def _notify(self, observer: Observer, event: Event) -> None:
+        """Pass ``event`` to one observer; a ScalerError ends the run, and any other error only drops the observer."""
         try:
             observer.on_event(event)
         except ScalerError:

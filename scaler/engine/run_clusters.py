@@ -24,9 +24,11 @@ def path(cluster: str, run: str) -> Path:
 
 
 def record(cluster: Cluster | CloudCluster, run: str) -> None:
-    """Store the command's cluster as that of ``run``."""
-    if (pin := pins.find(cluster.settings.admin_kubeconfig)) and pin.identity:
-        write_atomically(path(cluster.name, run), json.dumps(pin.identity._asdict()).encode(), mode=0o600)
+    """Store the server and the CA that the command's kubeconfig names, as the cluster in which ``run`` began."""
+    pin = pins.find(cluster.settings.admin_kubeconfig)
+    if pin and pin.identity:
+        content = json.dumps(pin.identity._asdict()).encode()
+        write_atomically(path(cluster.name, run), content, mode=0o600)
 
 
 def read(cluster: str, run: str) -> pins.PinnedCluster | None:
@@ -37,11 +39,14 @@ def read(cluster: str, run: str) -> pins.PinnedCluster | None:
 
 
 def was_rebuilt(cluster: str, run: str) -> bool:
-    """Return whether the command has found another CA at the server of ``run``."""
-    first = read(cluster, run)
-    return first is not None and any(
-        now.server == first.server and not now.shares_ca(first) for now in pins.identities().values()
-    )
+    """Return whether the cluster was built again since ``run``: the same server now has another CA."""
+    identities = pins.identities().values()
+    if not identities:
+        return False
+    recorded = read(cluster, run)
+    if recorded is None:
+        return False
+    return any(current.server == recorded.server and not current.shares_ca(recorded) for current in identities)
 
 
 def forget(cluster: str, runs: Iterable[str]) -> None:

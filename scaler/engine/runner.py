@@ -67,12 +67,15 @@ class Runner(Protocol):
     def begin_planning(self, *, newest: int = 0) -> None:
         """Record the version of the Lease and its holder, and download journals, before planning reads the cluster."""
         try:
-            seen = leases.read(self.kube)
-            self.planned_at = seen.version
-            self.other = seen.held if seen.held and not self._has_ended(seen.held) else None
+            lease = leases.read(self.kube)
+            self.planned_at = lease.version
+            self.other = None
+            if lease.held and not self._has_ended(lease.held):
+                self.other = lease.held
         except ScalerError as e:
             # Planning itself reports an API that does not answer.
-            self.planned_at, self.shared = _UNKNOWN, download.SharedJournals(error=e)
+            self.planned_at = _UNKNOWN
+            self.shared = download.SharedJournals(error=e)
         else:
             self.download_journals(newest=newest)
 
@@ -108,9 +111,10 @@ class Runner(Protocol):
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
         context.warn(pod_admission.must_admit(self, plan, run))
-        before = history.earlier_runs(plan, () if plan.of_pools else history.runs(self.name))
-        before.restore_into(context)
-        return self.journalled(plan, run, context, observers, Engine.run, before)
+        past_runs = [] if plan.of_pools else history.runs(self.name)
+        continued_runs = history.earlier_runs(plan, past_runs)
+        continued_runs.restore_into(context)
+        return self.journalled(plan, run, context, observers, Engine.run, continued_runs)
 
     def journalled(
         self,
@@ -122,30 +126,34 @@ class Runner(Protocol):
         before: EarlierRuns | None = None,
     ) -> Outcome:
         """Call ``act`` with an engine for ``context``, with a journal and the cluster's Lease."""
-        observers, interrupts = tuple(observers), Interrupts()
+        observers = tuple(observers)
+        interrupts = Interrupts()
         process = lock.this_process(plan.change, self.clock.now())
-        with interrupts.listening(), closing(Journal(self.name, run, f"{process.user}@{process.host}")) as journal:
+        operator = f"{process.user}@{process.host}"
+        with interrupts.listening(), closing(Journal(self.name, run, operator)) as journal:
             lock.note_run(self.name, run)
-            with self._fenced(plan, run, context, observers):
+            with self._holding_lease(plan, run, context, observers):
                 run_clusters.record(self.cluster, run)
                 uploader = Uploader(self.name, context, journal, self.shared)
+                engine = Engine(context, [journal, uploader, *observers], interrupts, run=run, before=before)
                 try:
-                    outcome = act(Engine(context, [journal, uploader, *observers], interrupts, run=run, before=before))
+                    outcome = act(engine)
                 except ScalerError:
-                    self._notify(observers, "notice", run, uploader.warning and f"warning: {uploader.warning}")
+                    if uploader.warning:
+                        self._notify(observers, "notice", run, f"warning: {uploader.warning}")
                     raise
-                measures = {**outcome.measures, "shared_journal_seconds": round(uploader.seconds, 3)}
-                warnings = (*outcome.warnings, *filter(None, [uploader.warning]))
-                return replace(outcome, measures=measures, warnings=warnings)
+                return _with_upload_results(outcome, uploader)
 
     def _notify(self, observers: Iterable[Observer], kind: Kind, run: str, message: str) -> None:
-        """Send a ``message``, if there is one, after the last event of ``run``."""
-        for observer in observers if message else ():
+        """Send a ``message`` after the last event of ``run``."""
+        for observer in observers:
             with suppress(Exception):  # the run has ended: its outcome is more important
                 observer.on_event(Event(kind=kind, at=self.clock.now(), run=run, message=message))
 
     @contextmanager
-    def _fenced(self, plan: AnyPlan, run: str, context: RunContext, observers: Iterable[Observer]) -> Iterator[None]:
+    def _holding_lease(
+        self, plan: AnyPlan, run: str, context: RunContext, observers: Iterable[Observer]
+    ) -> Iterator[None]:
         """Hold the Lease and let the engine check it; for a plan without the API, only once a step requests that."""
         names = " ".join(host.name for host in plan.hosts)
         holder = lock.this_process(f"{plan.change} {names}", self.clock.now(), run)
@@ -153,23 +161,38 @@ class Runner(Protocol):
         warn = partial(self._notify, observers, "lease-left", run)
 
         def take(planned_at: str | None) -> None:
+            """Acquire the Lease until the run ends, and let the engine check it before each step."""
             lease = Lease(self.kube, self.clock, self.name, holder, seconds, planned_at)
-            held.enter_context(hold_lease(lease, seconds, self._has_ended, warn))
-            context.fence, context.take_lease = lease.must_hold, lambda: None
+            stack.enter_context(hold_lease(lease, seconds, self._has_ended, warn))
+            context.fence = lease.must_hold
+            # A later request for the Lease has nothing to do.
+            context.take_lease = lambda: None
 
-        with ExitStack() as held:
+        with ExitStack() as stack:
             if plan.without_api:
                 context.take_lease = partial(take, None)
             else:
                 take(self.planned_at)
             yield
 
-    def _has_ended(self, found: Held) -> bool:
+    def _has_ended(self, held: Held) -> bool:
         """Return whether the holder is a run of this machine and state directory whose process has ended."""
-        holder = found.holder
-        ours = holder.host == socket.gethostname() and holder.run in run_names(self.name)
+        holder = held.holder
+        if holder.host != socket.gethostname() or holder.run not in run_names(self.name):
+            return False
+        journal = runs_dir(self.name) / f"{holder.run}.jsonl"
         # The process ID alone is not enough: each start of a container has other processes with the same IDs.
-        return ours and not (alive(holder.pid) and is_open(runs_dir(self.name) / f"{holder.run}.jsonl"))
+        is_running = alive(holder.pid) and is_open(journal)
+        return not is_running
+
+
+def _with_upload_results(outcome: Outcome, uploader: Uploader) -> Outcome:
+    """Return ``outcome`` with the time that the upload of its journal took, and with the upload's warning."""
+    measures = {**outcome.measures, "shared_journal_seconds": round(uploader.seconds, 3)}
+    warnings = outcome.warnings
+    if uploader.warning:
+        warnings += (uploader.warning,)
+    return replace(outcome, measures=measures, warnings=warnings)
 
 
 def new_run_id(now: datetime) -> str:

@@ -18,21 +18,43 @@ if TYPE_CHECKING:
 
 def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
     """Raise InputError if ``plan`` continues a run, or rolls one back, for which the kubeconfig had another cluster."""
-    path = cluster.settings.admin_kubeconfig
-    if not ((pin := pins.find(path)) and (now := pin.identity)):
+    pin = pins.find(cluster.settings.admin_kubeconfig)
+    if not pin or not pin.identity:
         return
-    known, hosts = history.History(history.runs(cluster.name)), {host.name for host in plan.hosts}
-    for run in known.runs.values():
-        named = run.name in {plan.resumes, plan.rolls_back}
-        if not named and (hosts.isdisjoint(run.hosts) or not known.is_unfinished(run)):
-            continue
+    for run in _continued_runs(cluster.name, plan):
         if isinstance(run.plan, Plan):
+            # The run itself may have written another server into the kubeconfig.
             pin.allow(move.new for move in run.plan.endpoint_moves)
-        if (first := run_clusters.read(cluster.name, run.name)) and not pin.is_same(first, now):
-            switch = shlex.join(["kubectl", f"--kubeconfig={path}", "config", "use-context", first.context])
-            raise InputError(
-                f"run {run.name} began in context {first.context} ({first.server}), but {path} now has another "
-                f"server or CA: context {now.context} ({now.server})",
-                hint=f"{'restore the kubeconfig' if first.context == now.context else switch}; "
-                f"only if this is the right cluster: rm {shlex.quote(str(run_clusters.path(cluster.name, run.name)))}",
-            )
+        recorded = run_clusters.read(cluster.name, run.name)
+        if recorded and not pin.is_same(recorded, pin.identity):
+            raise _refusal(cluster, run.name, recorded, pin.identity)
+
+
+def _continued_runs(cluster: str, plan: AnyPlan) -> list[history.Run]:
+    """Return the run that ``plan`` resumes or rolls back, and the unfinished runs on any of its hosts."""
+    run_history = history.History(history.runs(cluster))
+    hosts = {host.name for host in plan.hosts}
+    continued = []
+    for run in run_history.runs.values():
+        is_named = run.name in {plan.resumes, plan.rolls_back}
+        shares_hosts = not hosts.isdisjoint(run.hosts)
+        if is_named or (shares_hosts and run_history.is_unfinished(run)):
+            continued.append(run)
+    return continued
+
+
+def _refusal(
+    cluster: Cluster | CloudCluster, run: str, recorded: pins.PinnedCluster, current: pins.PinnedCluster
+) -> InputError:
+    """Return the error that ``run`` began in the ``recorded`` cluster, while the kubeconfig has the ``current`` one."""
+    path = cluster.settings.admin_kubeconfig
+    if recorded.context == current.context:
+        remedy = "restore the kubeconfig"
+    else:
+        remedy = shlex.join(["kubectl", f"--kubeconfig={path}", "config", "use-context", recorded.context])
+    record_path = shlex.quote(str(run_clusters.path(cluster.name, run)))
+    return InputError(
+        f"run {run} began in context {recorded.context} ({recorded.server}), but {path} now has another "
+        f"server or CA: context {current.context} ({current.server})",
+        hint=f"{remedy}; only if this is the right cluster: rm {record_path}",
+    )

@@ -18,12 +18,20 @@ def warnings(cluster: str, names: Sequence[str], group: str, members: Sequence[s
 
     ``members`` are the hosts that the command could remove, and ``group`` is what they are called.
     """
-    journalled = {host for run in history.runs(cluster) for host in run.hosts} if names else set()
-    listed = ", ".join(members[:_LISTED]) + (f" and {len(members) - _LISTED} more" if len(members) > _LISTED else "")
-    return [
-        f"{name} is unknown: it is not in the cluster, its inventory or this machine's journals."
-        + "".join(f" Did you mean {near}?" for near in difflib.get_close_matches(name, members, n=1))
-        + (f" The {group} are: {listed}" if members else f" The cluster has no {group}.")
-        for name in names
-        if name not in journalled
-    ]
+    if not names:
+        return []
+    journalled = {host for run in history.runs(cluster) for host in run.hosts}
+    return [_warning(name, group, members) for name in names if name not in journalled]
+
+
+def _warning(name: str, group: str, members: Sequence[str]) -> str:
+    """Return the warning that ``name`` is unknown, with a similar name and the first ``members`` of the ``group``."""
+    message = f"{name} is unknown: it is not in the cluster, its inventory or this machine's journals."
+    if not members:
+        return f"{message} The cluster has no {group}."
+    if similar := difflib.get_close_matches(name, members, n=1):
+        message += f" Did you mean {similar[0]}?"
+    message += f" The {group} are: {', '.join(members[:_LISTED])}"
+    if len(members) > _LISTED:
+        message += f" and {len(members) - _LISTED} more"
+    return message

@@ -87,7 +87,8 @@ class RunContext:
 
     def postpone(self, name: str, why: str) -> None:
         """Report what is left to do for ``name``, which does not stop the run."""
-        self.later[name] = "; ".join(filter(None, [self.later.get(name, ""), why]))
+        reasons = [self.later.get(name, ""), why]
+        self.later[name] = "; ".join(reason for reason in reasons if reason)
 
     def is_ours(self, run: str, host: str) -> bool:
         """Return whether this run may undo what ``run`` did on ``host``."""
@@ -96,7 +97,10 @@ class RunContext:
     @property
     def runs(self) -> list[str]:
         """Return this run and the runs that it resumes."""
-        return [self.run, *dict.fromkeys(run for runs in self.earlier.values() for run in runs)]
+        earlier_runs: list[str] = []
+        for runs_of_host in self.earlier.values():
+            earlier_runs += runs_of_host
+        return [self.run, *dict.fromkeys(earlier_runs)]
 
     def clock_difference(self) -> float:
         """Return the minimum clock difference, in seconds, between this machine and the cluster's hosts.
@@ -107,7 +111,7 @@ class RunContext:
 
     def finish(self) -> None:
         """Finish the working state of the steps, newest first; called however the run ends."""
-        for key in reversed([*self._state]):
+        for key in reversed(list(self._state)):
             key.finish(self)
 
     def roster(self) -> Roster | None:

@@ -39,12 +39,12 @@ def read_identity(ssh: Ssh, host: Host, group: str) -> HostIdentity:
         )
     receipt = ssh.run(host, ["cat", f"/var/lib/scaler/{RECEIPTS[group]}.json"], timeout=20)
     files = ssh.run(host, ["ls", "-A", FILES[group]], timeout=20)
-    return HostIdentity(
-        machine.out.strip(), _claim(host, receipt.out) if receipt.status == 0 else None, bool(files.out.strip())
-    )
+    claim = _claim(host, receipt.out) if receipt.status == 0 else None
+    return HostIdentity(machine.out.strip(), claim, files=bool(files.out.strip()))
 
 
 def _claim(host: Host, text: str) -> dict[str, Any]:
+    """Return the part of the receipt ``text`` that names the host's cluster and node."""
     try:
         claim: dict[str, Any] = json.loads(text).get("claim", {})
     except ValueError as e:
@@ -55,8 +55,11 @@ def _claim(host: Host, text: str) -> dict[str, Any]:
 def other_owner(identity: HostIdentity, host: Host, cluster: str) -> str:
     """Return to which other node or cluster the receipt belongs; empty if it is ours, or if there is none."""
     claim = identity.claim or {}
-    theirs = (claim.get("cluster", cluster), claim.get("node", host.name))
-    return "" if theirs == (cluster, host.name) else f"the host says it is node {theirs[1]} of cluster {theirs[0]}"
+    claimed_cluster = claim.get("cluster", cluster)
+    claimed_node = claim.get("node", host.name)
+    if claimed_cluster == cluster and claimed_node == host.name:
+        return ""
+    return f"the host says it is node {claimed_node} of cluster {claimed_cluster}"
 
 
 def recorded_identity(plan: AnyPlan, name: str) -> RecordedIdentity:
@@ -71,8 +74,11 @@ def is_detached(workers: WorkerInstaller, plan: AnyPlan, name: str) -> bool:
 
 def is_same(plan: AnyPlan, node: Node) -> bool:
     """Return whether ``node`` is the one in the plan, or the same machine registered again."""
-    known, machine = recorded_identity(plan, node.name), node.status.info.machine_id
-    return known.uid == node.metadata.uid or bool(machine and machine == known.machine_id)
+    recorded = recorded_identity(plan, node.name)
+    if recorded.uid == node.metadata.uid:
+        return True
+    machine_id = node.status.info.machine_id
+    return bool(machine_id) and machine_id == recorded.machine_id
 
 
 def not_planned(node: Node) -> str:

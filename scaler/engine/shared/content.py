@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
 NOT_SHARED = "(not shared)"
 # The characters of one message, and of those of all hosts together.
-_LONGEST, _ALL_MESSAGES = 2000, 400_000
+_LONGEST = 2000
+_ALL_MESSAGES = 400_000
 _NOTES = 200
 _CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
@@ -36,22 +37,37 @@ class Filter:
         self._longest = _LONGEST
 
     def line(self, event: Event) -> bytes:
-        """Return the line for the next event."""
+        """Return the next event as a line of JSON, without secrets, undeclared data and control characters."""
         data = event.data
         if event.kind == "run-started":
-            self._secrets = {each for host in data.get("hosts", ()) for each in secrets_in(host.get("variables"))}
-            self._longest = max(100, min(_LONGEST, _ALL_MESSAGES // max(1, len(event.hosts))))
-            change = find_change(data["change"], of_pools="wants" in data)
-            warnings = [self._message(each) for each in data.get("warnings", ())]
-            data = _declared(data, "plan", change.fields) | {"warnings": warnings}
+            self._configure(event)
+            data = self._shared_plan(data)
         elif event.kind == "step-fact":
             data = _declared(data, "fact")
         elif event.kind == "run-ended" and "notes" in data:
-            data = {**data, "notes": [self._message(note) for note in data["notes"][:_NOTES]]}
+            notes = [self._message(note) for note in data["notes"][:_NOTES]]
+            data = {**data, "notes": notes}
         fields = event.model_dump(exclude_defaults=True) | {"data": data, "message": self._message(event.message)}
-        return Event(**_printable(fields)).model_dump_json(exclude_defaults=True).encode() + b"\n"
+        shared = Event(**_printable(fields))
+        return shared.model_dump_json(exclude_defaults=True).encode() + b"\n"
+
+    def _configure(self, first: Event) -> None:
+        """Take from the run's ``first`` event the secrets to redact, and the length that each message may have."""
+        self._secrets = set()
+        for host in first.data.get("hosts", ()):
+            self._secrets.update(secrets_in(host.get("variables")))
+        share_of_host = _ALL_MESSAGES // max(1, len(first.hosts))
+        self._longest = max(100, min(_LONGEST, share_of_host))
+
+    def _shared_plan(self, plan: dict[str, Any]) -> dict[str, Any]:
+        """Return the part of ``plan`` that the catalog shares for its change, with redacted warnings."""
+        change = find_change(plan["change"], of_pools="wants" in plan)
+        warnings = [self._message(warning) for warning in plan.get("warnings", ())]
+        return {**_declared(plan, "plan", change.fields), "warnings": warnings}
 
     def _message(self, text: str) -> str:
+        """Return ``text`` without secrets, shortened to the limit for one message."""
+        # More is redacted than is kept, so that a secret which crosses the limit is still recognised.
         text = redact(text[: 4 * self._longest], self._secrets)
         return text if len(text) <= self._longest else text[: self._longest - 1] + "…"
 
@@ -67,12 +83,17 @@ def _declared(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  #
         return {name: _declared(item, f"{path}.*") for name, item in value.items()}
     if not isinstance(value, dict):
         return value
-    shared, local = {*SHARED_KEYS.get(path, ()), *more_keys}, LOCAL_KEYS.get(path, ())
-    return {
-        key: _declared(item, f"{path}.{key}") if key in shared or not item else NOT_SHARED
-        for key, item in value.items()
-        if key not in local
-    }
+    shared_keys = {*SHARED_KEYS.get(path, ()), *more_keys}
+    result = {}
+    for key, item in value.items():
+        if key in LOCAL_KEYS.get(path, ()):
+            continue
+        # An empty value reveals nothing.
+        if key in shared_keys or not item:
+            result[key] = _declared(item, f"{path}.{key}")
+        else:
+            result[key] = NOT_SHARED
+    return result
 
 
 def _printable(value: Any) -> Any:  # noqa: ANN401 - any JSON value
@@ -100,15 +121,19 @@ class _Fact(BaseModel):
 
 def validated(run: str, content: bytes) -> bytes:
     """Return the shared form of the journal ``content``; raises ValueError if it is not a journal of ``run``."""
-    shared, lines = Filter(), []
+    event_filter = Filter()
+    lines = []
     planned: set[tuple[str, str]] = set()
     for number, line in enumerate(content.removesuffix(b"\n").split(b"\n"), 1):
         try:
-            lines.append(shared.line(Event.model_validate_json(line)))
-            event = Event.model_validate_json(lines[-1])
-            if number == 1:
+            shared_line = event_filter.line(Event.model_validate_json(line))
+            lines.append(shared_line)
+            event = Event.model_validate_json(shared_line)
+            is_first = number == 1
+            if is_first:
                 planned = _planned(event)
-            valid = event.run == run and (event.kind == "run-started") is (number == 1) and _is_valid(event, planned)
+            is_start = event.kind == "run-started"
+            valid = event.run == run and is_start == is_first and _is_valid(event, planned)
         except (AttributeError, KeyError, TypeError, ValueError):
             valid = False
         if not valid:
@@ -117,25 +142,29 @@ def validated(run: str, content: bytes) -> bytes:
 
 
 def _planned(first: Event) -> set[tuple[str, str]]:
-    """Return the steps of the plan in the ``first`` event, each with a host."""
+    """Return the pairs of step and host in the plan of the ``first`` event; raises ValueError for an invalid plan."""
     plan = first.data
-    named = [plan.get("resumes"), plan.get("rolls_back")]
-    planned = {(spec["step"], host) for spec in plan["steps"] for host in spec["hosts"]}
     hosts = [host["name"] for host in plan["hosts"]]
-    if (
-        hosts != list(first.hosts)
-        or not {host for _, host in planned} <= set(hosts)
-        or not all(RUN_NAME.fullmatch(name) for name in named if name)
-    ):
-        raise ValueError
+    if hosts != list(first.hosts):
+        raise ValueError("the plan has other hosts than its event")
+    for run in (plan.get("resumes"), plan.get("rolls_back")):
+        if run and not RUN_NAME.fullmatch(run):
+            raise ValueError("the plan names an invalid run")
+    planned: set[tuple[str, str]] = set()
+    for spec in plan["steps"]:
+        planned |= {(spec["step"], host) for host in spec["hosts"]}
+    hosts_of_steps = {host for _, host in planned}
+    if not hosts_of_steps.issubset(hosts):
+        raise ValueError("a step has a host that the plan lacks")
     return planned
 
 
 def _is_valid(event: Event, planned: set[tuple[str, str]]) -> bool:
+    """Return whether ``event`` is possible with the ``planned`` steps; raises ValueError for a malformed fact."""
     fact = event.data if event.kind == "step-fact" else {}
     _Fact.model_validate({**fact, "at": event.at})
     if event.kind in {"step-intent", "step-done"}:
         return all((event.step, host) in planned for host in event.hosts)
     if event.kind == "run-ended":
         return event.data.get("status", "done") in {"done", "failed", "stopped", "aborted"}
-    return fact.get("operation", True) is not None
+    return "operation" not in fact or fact["operation"] is not None

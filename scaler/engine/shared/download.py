@@ -45,10 +45,9 @@ class SharedJournals:
         """Return what the error means for the user; empty without one."""
         if self.error is None:
             return ""
-        what = (
-            "journals are not shared with other machines" if self.forbidden else "runs of other machines may be missing"
-        )
-        return f"{what}: {self.error.message}"
+        if self.forbidden:
+            return f"journals are not shared with other machines: {self.error.message}"
+        return f"runs of other machines may be missing: {self.error.message}"
 
 
 def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> SharedJournals:
@@ -56,7 +55,8 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
 
     Raises ScalerError if the journals cannot be listed.
     """
-    kube, began = kube.within(_REQUEST_SECONDS), clock.monotonic()
+    kube = kube.within(_REQUEST_SECONDS)
+    began = clock.monotonic()
     stored = journals.list_stored(kube)
     try:
         _update_copies(kube, clock, cluster, stored, newest)
@@ -68,61 +68,106 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
 
 
 def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, StoredJournal], newest: int) -> None:
-    before, own = index.read(cluster), run_names(cluster)
+    """Make this machine's copies of journals, and their index, match the journals ``stored`` in the cluster."""
+    old_entries = index.read(cluster)
+    own_runs = run_names(cluster)
     copied = {path.stem for path in copies_dir(cluster).glob("*.jsonl")}
     # The Lease is read before the journals: a run that has released it has stored its end.
-    active = any(not each.summary.ended for name, each in stored.items() if name not in own)
-    held = lease.inspect(kube) if active else None
-    running = held.holder.run if held and held.ends_in(clock.now()) > 0 else ""
-    entries = {
-        name: entry.model_copy(update={"running": False, "settled": entry.settled or _was_deleted(entry, stored)})
-        for name, entry in before.items()
-        if name in own and name not in stored
-    }
-    for name, each in stored.items():
-        known = {"order": each.summary.order, "running": name == running, "unsent": False}
-        entry = before.get(name, IndexEntry(order=each.summary.order))
-        entries[name] = entry.model_copy(update={**known, "settled": bool(entry.problem) and not each.needed})
-    complete = own >= stored.keys() and not copied and not any(each.needed for each in stored.values())
-    local = [] if complete and not newest else history.runs(cluster)
-    for each in list(_wanted(stored, local, entries, newest)):
-        if each.run not in copied or entries[each.run].version != each.version:
-            entries[each.run] = _copy(kube, cluster, each, entries[each.run])
-    for name in _obsolete(copied - stored.keys(), local):
+    running = _read_running(kube, clock, stored, own_runs)
+    entries = _entries_without_secret(old_entries, stored, own_runs)
+    for name, journal in stored.items():
+        entries[name] = _current_entry(journal, old_entries.get(name), running=name == running)
+
+    has_only_own_runs = own_runs.issuperset(stored) and not copied
+    has_unfinished_runs = any(journal.needed for journal in stored.values())
+    local_runs = []
+    if newest or has_unfinished_runs or not has_only_own_runs:
+        local_runs = history.runs(cluster)
+
+    for journal in list(_wanted(stored, local_runs, entries, newest)):
+        if journal.run not in copied or entries[journal.run].version != journal.version:
+            entries[journal.run] = _copy(kube, cluster, journal, entries[journal.run])
+    for name in _obsolete(copied - stored.keys(), local_runs):
         (copies_dir(cluster) / f"{name}.jsonl").unlink(missing_ok=True)
         copied.discard(name)
-    entries |= {
-        name: before[name].model_copy(update={"running": False}) for name in copied & before.keys() - entries.keys()
-    }
-    if entries != before:
+
+    # A copy that outlives its Secret keeps its entry.
+    for name in copied - entries.keys():
+        if name in old_entries:
+            entries[name] = old_entries[name].model_copy(update={"running": False})
+    if entries != old_entries:
         make_writable_dir(copies_dir(cluster).parent)
         index.write(cluster, entries)
 
 
+def _read_running(kube: Kube, clock: Clock, stored: Mapping[str, StoredJournal], own_runs: set[str]) -> str:
+    """Return the run that holds the Lease; empty if none does, or if all runs of other machines have ended."""
+    if all(journal.summary.ended for name, journal in stored.items() if name not in own_runs):
+        return ""
+    held = lease.inspect(kube)
+    if held and held.ends_in(clock.now()) > 0:
+        return held.holder.run
+    return ""
+
+
+def _entries_without_secret(
+    old_entries: Mapping[str, IndexEntry], stored: Mapping[str, StoredJournal], own_runs: set[str]
+) -> dict[str, IndexEntry]:
+    """Return the index entries of this machine's runs whose journal is not ``stored`` in the cluster."""
+    entries = {}
+    for name, entry in old_entries.items():
+        if name in own_runs and name not in stored:
+            settled = entry.settled or _was_deleted(entry, stored)
+            entries[name] = entry.model_copy(update={"running": False, "settled": settled})
+    return entries
+
+
+def _current_entry(journal: StoredJournal, old_entry: IndexEntry | None, *, running: bool) -> IndexEntry:
+    """Return the index entry of a ``journal`` that the cluster has."""
+    order = journal.summary.order
+    entry = old_entry or IndexEntry(order=order)
+    # An invalid journal counts as finished if the cluster no longer marks it as needed.
+    settled = bool(entry.problem) and not journal.needed
+    return entry.model_copy(update={"order": order, "running": running, "unsent": False, "settled": settled})
+
+
 def _was_deleted(entry: IndexEntry, stored: Mapping[str, StoredJournal]) -> bool:
     """Return whether a later run has deleted the Secret of this run, which it does only with a finished one."""
-    return not entry.unsent and sum(each.summary.order > entry.order for each in stored.values()) >= KEPT
+    if entry.unsent:
+        return False
+    later_journals = [journal for journal in stored.values() if journal.summary.order > entry.order]
+    return len(later_journals) >= KEPT
 
 
 def _wanted(
     stored: Mapping[str, StoredJournal], local: Sequence[Run], entries: Mapping[str, IndexEntry], newest: int
 ) -> Iterator[StoredJournal]:
     """Yield the journals of which this machine needs a current copy."""
-    here = {run.name: run for run in local}
-    # Whether a run is unfinished depends on all later ones.
-    open_since = [each.summary.order for each in stored.values() if each.needed]
-    open_since += [run.order[0] for run in history.unfinished(local)]
-    since = min(open_since, default=None)
-    for place, each in enumerate(reversed([*stored.values()])):
-        run = here.get(each.run)
-        if run is None:
-            requested = place < newest and not entries[each.run].pruned
-            wanted = requested or (since is not None and each.summary.order >= since)
-        else:
-            # This machine's own journal is written first. It is behind only if it was damaged, or restored.
-            wanted = run.is_copy or (not run.running and (bool(run.problem) or run.count < each.summary.events))
-        if wanted:
-            yield each
+    local_runs = {run.name: run for run in local}
+    unfinished_times = [journal.summary.order for journal in stored.values() if journal.needed]
+    unfinished_times += [run.order[0] for run in history.unfinished(local)]
+    first_unfinished = min(unfinished_times, default=None)
+    newest_first = reversed(list(stored.values()))
+    for position, journal in enumerate(newest_first):
+        if run := local_runs.get(journal.run):
+            if run.is_copy or _is_behind(run, journal):
+                yield journal
+            continue
+        is_requested = position < newest and not entries[journal.run].pruned
+        # Whether a run is unfinished depends on all later ones.
+        is_needed = first_unfinished is not None and journal.summary.order >= first_unfinished
+        if is_requested or is_needed:
+            yield journal
+
+
+def _is_behind(run: Run, stored: StoredJournal) -> bool:
+    """Return whether this machine's own journal of ``run`` lacks events that the cluster has ``stored``.
+
+    The journal here is written first, so it is behind only if it was damaged, or restored.
+    """
+    if run.running:
+        return False
+    return bool(run.problem) or run.count < stored.summary.events
 
 
 def _copy(kube: Kube, cluster: str, stored: StoredJournal, entry: IndexEntry) -> IndexEntry:
@@ -131,11 +176,14 @@ def _copy(kube: Kube, cluster: str, stored: StoredJournal, entry: IndexEntry) ->
     if secret is None:
         return entry
     try:
-        lines, problem = content.validated(stored.run, journals.unpack(secret, MAX_BYTES)), ""
+        lines = content.validated(stored.run, journals.unpack(secret, MAX_BYTES))
+        problem = ""
     except ValueError as e:
-        lines, problem = b"", f"Secret {journals.NAMESPACE}/{journals.name_of(stored.run)}: {e}"
+        lines = b""
+        problem = f"Secret {journals.NAMESPACE}/{journals.name_of(stored.run)}: {e}"
     write_atomically(make_writable_dir(copies_dir(cluster)) / f"{stored.run}.jsonl", lines, mode=0o600)
-    version, settled = secret["metadata"]["resourceVersion"], bool(problem) and not stored.needed
+    version = secret["metadata"]["resourceVersion"]
+    settled = bool(problem) and not stored.needed
     return IndexEntry(order=entry.order, version=version, problem=problem, running=entry.running, settled=settled)
 
 
@@ -143,7 +191,8 @@ def _obsolete(deleted: set[str], local: Sequence[Run]) -> set[str]:
     """Return the copies of ``deleted`` Secrets, except those that show how a run of this machine ended."""
     if not deleted:
         return set()
-    kept = prune.related_to({run.name for run in local if not run.is_copy}, local)
+    own_runs = {run.name for run in local if not run.is_copy}
+    kept = prune.related_to(own_runs, local)
     # Only a restore deletes an unfinished journal: the snapshot has the beginning of a run that has ended since.
     kept -= {run.name for run in history.unfinished(local) if run.is_copy}
     return deleted - kept

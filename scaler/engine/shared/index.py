@@ -40,7 +40,7 @@ class _Index(Value):
 
 
 def read(cluster: str) -> dict[str, IndexEntry]:
-    """Return the entries by run; none if the file is missing or damaged, since the cluster has what it had."""
+    """Return the entries by run; none if the file is missing or damaged, since the next download writes it again."""
     with suppress(OSError, ValueError):
         return _Index.model_validate_json((copies_dir(cluster) / "index.json").read_bytes()).runs
     return {}
@@ -58,5 +58,6 @@ def forget(cluster: str, runs: Collection[str]) -> None:
     for run in runs:
         (copies_dir(cluster) / f"{run}.jsonl").unlink(missing_ok=True)
     entries = read(cluster)
-    if pruned := {run: IndexEntry(order=entries[run].order, pruned=True) for run in runs if run in entries}:
+    pruned = {run: IndexEntry(order=entries[run].order, pruned=True) for run in runs if run in entries}
+    if pruned:
         write(cluster, entries | pruned)

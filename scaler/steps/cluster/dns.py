@@ -34,13 +34,14 @@ class SpreadDns(FixedDescription, NoUndo):
     description: tuple[str, ...]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Fail no host: the hosts work without this step."""
+        """Spread the DNS pods if they all run on one node; an error is only a warning, since the hosts work."""
         try:
             _wait_until_schedulable(context, hosts)
             placement = dns_placement.read(context.kube)
             if placement and len(placement.nodes) == 1:
-                known = nodes(context.kube)
-                if problem := _spread(context, placement, known).on_one_node(known):
+                all_nodes = nodes(context.kube)
+                placement = _spread(context, placement, all_nodes)
+                if problem := placement.on_one_node(all_nodes):
                     when = "once the nodes are verified, " if context.untested else ""
                     context.warn(f"{problem.message}; {when}run: {problem.next}")
         except ScalerError as e:
@@ -48,7 +49,7 @@ class SpreadDns(FixedDescription, NoUndo):
         return {}
 
 
-def _spread(context: StepContext, placement: DnsPlacement, known: Sequence[Node]) -> DnsPlacement:
+def _spread(context: StepContext, placement: DnsPlacement, all_nodes: Sequence[Node]) -> DnsPlacement:
     """Move each pod for which a node is free; another pod is Ready all the time.
 
     The last pod moves too. It is usually on the first master, and while the only master is down, nothing takes its pod
@@ -59,7 +60,7 @@ def _spread(context: StepContext, placement: DnsPlacement, known: Sequence[Node]
         return placement
     for pod in placement.pods:
         can_spare_one = placement.all_ready and len(placement.pods) > 1
-        if pod.node in context.plan.dns_nodes and can_spare_one and placement.free_nodes(known):
+        if pod.node in context.plan.dns_nodes and can_spare_one and placement.free_nodes(all_nodes):
             placement = _replace(context, placement, pod)
         if len(placement.nodes) == 1:
             break
@@ -70,8 +71,9 @@ def _wait_until_schedulable(context: StepContext, hosts: Sequence[Host]) -> None
     """Wait until the node controller has removed its taints, which it does a moment after the uncordon."""
 
     def tainted() -> bool:
-        found = nodes(context.kube, [host.name for host in hosts])
-        uncordoned = [node for node in found if not node.spec.unschedulable]
+        """Return whether an uncordoned node still has a taint of the node controller."""
+        new_nodes = nodes(context.kube, [host.name for host in hosts])
+        uncordoned = [node for node in new_nodes if not node.spec.unschedulable]
         return any(taint.key in _CONDITION_TAINTS for node in uncordoned for taint in node.spec.taints)
 
     wait_while(context.clock, tainted, timeout=_TAINT_SECONDS, every=0.2)
@@ -81,6 +83,7 @@ def _replace(context: StepContext, placement: DnsPlacement, pod: DnsPod) -> DnsP
     """Evict ``pod``, and return the placement once its replacement is Ready."""
 
     def incomplete() -> bool:
+        """Read the placement again; return whether the old pod still exists, or another one is not Ready."""
         nonlocal placement
         placement = dns_placement.read(context.kube) or placement
         return pod in placement.pods or not placement.all_ready

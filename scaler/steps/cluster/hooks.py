@@ -25,17 +25,20 @@ if TYPE_CHECKING:
 
 class _RunHooks:
     def __init__(self, action: HookAction) -> None:
-        self.action, self.title = action, f"Run {action} hooks"
+        self.action = action
+        self.title = f"Run {action} hooks"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
-        """Name each hook; its arguments can have a token."""
+        """Name each hook of the action and of its undo, without its arguments, which can have a token."""
         del plan
-        return [
-            f"{action}: run hook {hook.name} ({hook.command[0]}) on this machine, for at most {hook.timeout} s."
-            for action in (self.action, UNDO.get(self.action))
-            for hook in settings.hooks
-            if action in hook.at
-        ]
+        lines = []
+        for action in (self.action, UNDO.get(self.action)):
+            lines += [
+                f"{action}: run hook {hook.name} ({hook.command[0]}) on this machine, for at most {hook.timeout} s."
+                for hook in settings.hooks
+                if action in hook.at
+            ]
+        return lines
 
 
 class HooksBefore(_RunHooks):
@@ -45,7 +48,7 @@ class HooksBefore(_RunHooks):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the hooks."""
-        return dict(_run(context, self.action, hosts))
+        return dict(_run_hooks(context, self.action, hosts))
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Run the hooks that undo it; not undo-add for a host that stays a member, since it may delete the machine."""
@@ -59,7 +62,7 @@ class HooksAfter(_RunHooks, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the hooks."""
-        for name, why in _run(context, self.action, hosts):
+        for name, why in _run_hooks(context, self.action, hosts):
             context.warn(f"{name}: {why}")
         return {}
 
@@ -72,28 +75,24 @@ def check_programs(plan: Plan, cluster: Cluster) -> None:
             process.must_exist(f"hook {hook.name}", hook.command[0], cluster.directory)
 
 
-def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Iterator[tuple[str, str]]:
+def _run_hooks(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Iterator[tuple[str, str]]:
     """Yield each host for which a hook fails, with the reason. One program runs at a time: it may edit a file."""
     hooks = [hook for hook in context.cluster.settings.hooks if action in hook.at]
     # A hook that hangs would take its timeout again for each host.
     broken: dict[Hook, str] = {}
-    for host in hosts if hooks else ():
+    if not hooks:
+        return
+    # The actions with an undo come before a change.
+    may_refuse = action in UNDO
+    for host in hosts:
         request = _request(context, action, host)
         for hook in hooks:
-            status, why = None, broken.get(hook, "")
             context.say(f"{host.name}: running hook {hook.name}")
-            try:
-                if not why:
-                    directory = context.cluster.directory
-                    with pinned_environment(context.cluster.settings.admin_kubeconfig, directory) as env:
-                        status, out, err = process.call(hook.command, request, Exact(hook.timeout), directory, **env)
-                    why = f"exit status {status}: {process.last_words(err.strip() or out) or 'no output'}"
-            except process.ProcessError as e:
-                why, broken[hook] = e.message, f"skipped after its failure for {host.name}: {e.message}"
+            status, why = _call_hook(context, hook, host, request, broken)
             context.note({"hook": hook.name, "action": action, "host": host.name, "status": status})
             if status == 0:
                 continue
-            if action in UNDO:
+            if may_refuse:
                 hint = "resolve what it reports" if status else "repair it, or raise its timeout in the inventory"
                 yield host.name, f"hook {hook.name} refused {action}: {why} ({hint})"
                 break
@@ -101,20 +100,58 @@ def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Ite
             yield host.name, f"hook {hook.name} failed at {action}: {why} ({hint})"
 
 
+def _call_hook(
+    context: StepContext, hook: Hook, host: Host, request: dict[str, object], broken: dict[Hook, str]
+) -> tuple[int | None, str]:
+    """Run the hook's program; return its exit status, and the text for a failure.
+
+    A program that does not start or end has no status. It is added to ``broken``, and skipped from then on.
+    """
+    if hook in broken:
+        return None, broken[hook]
+    directory = context.cluster.directory
+    try:
+        with pinned_environment(context.cluster.settings.admin_kubeconfig, directory) as env:
+            status, out, err = process.call(hook.command, request, Exact(hook.timeout), directory, **env)
+    except process.ProcessError as e:
+        broken[hook] = f"skipped after its failure for {host.name}: {e.message}"
+        return None, e.message
+    output = process.last_words(err.strip() or out)
+    return status, f"exit status {status}: {output or 'no output'}"
+
+
 def _request(context: StepContext, action: HookAction, host: Host) -> dict[str, object]:
-    cluster, plan = context.cluster, context.plan
-    roles = (group for group in ("masters", "etcd") if any(host.name == each.name for each in getattr(cluster, group)))
-    group: str = (plan.removes_from if plan.removes(host) else plan.adds_to) or next(roles, "workers")
+    """Return the JSON object that a hook gets on its standard input; a Node's labels win over the inventory's."""
+    cluster = context.cluster
+    plan = context.plan
+    group = _group_of(context, host)
     labels = cluster.carried_by(host, master=group != "workers").labels
-    # A hook must also run while the API is down.
-    with suppress(ScalerError):
-        for node in () if plan.without_api else nodes(context.kube, [host.name]):
-            labels = node.metadata.labels
+    if not plan.without_api:
+        # A hook must also run while the API is down.
+        with suppress(ScalerError):
+            for node in nodes(context.kube, [host.name]):
+                labels = node.metadata.labels
     about = {**host.for_programs, "group": group, "dead": host.name in plan.dead, "labels": labels}
     return {"action": action, "cluster": cluster.name, "change": plan.change, "run": context.run, "host": about}
 
 
-BEFORE_ADD, AFTER_ADD = HooksBefore("before-add"), HooksAfter("after-add")
-BEFORE_DRAIN, AFTER_DRAIN = HooksBefore("before-drain"), HooksAfter("after-drain")
-BEFORE_REMOVE, AFTER_REMOVE = HooksBefore("before-remove"), HooksAfter("after-remove")
+def _group_of(context: StepContext, host: Host) -> str:
+    """Return the group that ``host`` joins or leaves, or else the one that it is in."""
+    plan = context.plan
+    changed_group = plan.removes_from if plan.removes(host) else plan.adds_to
+    if changed_group:
+        return changed_group
+    if any(master.name == host.name for master in context.cluster.masters):
+        return "masters"
+    if any(member.name == host.name for member in context.cluster.etcd):
+        return "etcd"
+    return "workers"
+
+
+BEFORE_ADD = HooksBefore("before-add")
+AFTER_ADD = HooksAfter("after-add")
+BEFORE_DRAIN = HooksBefore("before-drain")
+AFTER_DRAIN = HooksAfter("after-drain")
+BEFORE_REMOVE = HooksBefore("before-remove")
+AFTER_REMOVE = HooksAfter("after-remove")
 AFTER_REBOOT = HooksAfter("after-reboot")

@@ -28,23 +28,30 @@ class WriteInventory(NoUndo):
         return [f"Add the host to the group '{plan.adds_to}' of the inventory."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Write the file."""
-        cluster, group = context.cluster, context.plan.adds_to
-        digest = move_hosts(cluster, hosts, group, write=True)
-        groups = {group, "etcd"} if group == "masters" and cluster.own_etcd else {group}
-        groups |= {"loadbalancers"} if context.plan.batches("adds-balancer") else set()
+        """Write the hosts into the inventory's file, and into the run's copy of the cluster."""
+        cluster = context.cluster
+        digest = move_hosts(cluster, hosts, context.plan.adds_to, write=True)
+        groups = _joined_groups(context.plan, cluster)
         if "etcd" in groups:
             # A later step of this run may remove the only member that there was.
             context.etcd = context.etcd.including(hosts)
-        known = {name: [*getattr(cluster, name), *hosts] for name in groups}
         # The steps for the next host of this run need the updated cluster.
-        context.cluster = cluster.model_copy(
-            update={
-                "hosts_digest": digest,
-                **{name: tuple({host.name: host for host in members}.values()) for name, members in known.items()},
-            }
-        )
+        update: dict[str, object] = {"hosts_digest": digest}
+        for group in groups:
+            members = {host.name: host for host in (*getattr(cluster, group), *hosts)}
+            update[group] = tuple(members.values())
+        context.cluster = cluster.model_copy(update=update)
         return {}
+
+
+def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
+    """Return the groups that the hosts of ``plan`` join; a master can also be an etcd member and a load balancer."""
+    groups: set[str] = {plan.adds_to}
+    if plan.adds_to == "masters" and cluster.own_etcd:
+        groups.add("etcd")
+    if plan.batches("adds-balancer"):
+        groups.add("loadbalancers")
+    return groups
 
 
 def check_additions(plan: Plan, cluster: Cluster) -> None:
@@ -56,7 +63,10 @@ def check_additions(plan: Plan, cluster: Cluster) -> None:
 
 
 def move_hosts(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
-    """Move ``hosts`` to ``group``; in the inventory of an installer, a new host is written as that one needs it."""
+    """Move ``hosts`` to ``group`` and return the file's digest; without ``write``, only check that this is possible.
+
+    In an inventory that another installer shares, a new host gets the entry that this installer needs.
+    """
     tool = installer.tool_of(cluster)
     if tool is None or not installer.is_shared(cluster, tool):
         return inventory.move(cluster, hosts, group, write=write)
@@ -88,7 +98,8 @@ class RemoveFromInventory(NoUndo):
         existing, dead = _kept_and_deleted(context.plan, cluster, hosts)
         groups = left_groups(context.plan, cluster)
         digest = inventory.leave(cluster, existing, dead, groups)
-        out, lost = {host.name for host in hosts}, {host.name for host in dead}
+        out = {host.name for host in hosts}
+        lost = {host.name for host in dead}
         # The steps for the next host of this run need the updated cluster.
         update = {
             name: tuple(h for h in getattr(cluster, name) if h.name not in (out if name in groups else lost))
@@ -105,7 +116,8 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
     names = set(plan.hosts_of("removes-from-inventory"))
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
-        inventory.leave(cluster, *_kept_and_deleted(plan, cluster, hosts), left_groups(plan, cluster), write=False)
+        kept, deleted = _kept_and_deleted(plan, cluster, hosts)
+        inventory.leave(cluster, kept, deleted, left_groups(plan, cluster), write=False)
 
 
 def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tuple[list[Host], list[Host]]:
@@ -118,7 +130,9 @@ def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tu
 def left_groups(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
     """Return the groups that the hosts of ``plan`` leave."""
     if plan.removes_from == "masters":
-        return ("masters", *(("etcd",) if cluster.own_etcd else ()), "workers", "loadbalancers")
+        if cluster.own_etcd:
+            return ("masters", "etcd", "workers", "loadbalancers")
+        return ("masters", "workers", "loadbalancers")
     return (plan.removes_from or "workers",)
 
 

@@ -23,7 +23,12 @@ if TYPE_CHECKING:
 
 def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str, tuple[str, ...]]:
     """Return the names that the running hosts share in their serving certificates, by the flag of the certificate."""
-    components = [ETCD] if etcd_only else [APISERVER, ETCD] if context.own_etcd else [APISERVER]
+    if etcd_only:
+        components = [ETCD]
+    elif context.own_etcd:
+        components = [APISERVER, ETCD]
+    else:
+        components = [APISERVER]
     running = setups.read_all(context.ssh, _others(context, host, components), components)
     return _comparison(context, running).shared_names()
 
@@ -33,6 +38,7 @@ def read_quota(context: StepContext) -> int:
     quotas: dict[str, int] = {}
 
     def is_unknown() -> bool:
+        """Read the quotas; return whether no member has reported one yet."""
         with suppress(ScalerError):
             quotas.update(etcd_health.read_quotas(context.etcd))
         return not quotas
@@ -48,18 +54,19 @@ def read_quota(context: StepContext) -> int:
 
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
     """Raise StepError if ``components`` run differently on the new ``host`` than on a running one."""
-    results = on_each(
-        [host, *_others(context, host, components)], lambda each: setups.read(context.ssh, each, components)
-    )
-    if isinstance(new := results.pop(host.name), ScalerError):
+    hosts = [host, *_others(context, host, components)]
+    results = on_each(hosts, lambda member: setups.read(context.ssh, member, components))
+    new = results.pop(host.name)
+    if isinstance(new, ScalerError):
         raise new
     # The plan has compared them all, so the loss of one does not stop the run here.
-    others = [each for each in results.values() if not isinstance(each, ScalerError)]
+    others = [result for result in results.values() if not isinstance(result, ScalerError)]
     comparison = _comparison(context, [new, *others])
     for other in others:
-        if differences := list(comparison.differences(new, other, new=True)):
+        differences = [str(difference) for difference in comparison.differences(new, other, new=True)]
+        if differences:
             raise StepError(
-                f"{host.name} does not run as {other.host.name} does: {'; '.join(map(str, differences))}",
+                f"{host.name} does not run as {other.host.name} does: {'; '.join(differences)}",
                 hint="remove the difference; if it is intended, add the setting to control_plane_may_differ",
             )
 
@@ -67,9 +74,10 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
 def _others(context: StepContext, host: Host, components: Sequence[str]) -> list[Host]:
     """Return the hosts that ran ``components`` before this run, and are not lost."""
     hosts = context.cluster.etcd if list(components) == [ETCD] else context.cluster.masters
-    return [each for each in hosts if each.name != host.name and each.name not in context.plan.dead]
+    return [other for other in hosts if other.name != host.name and other.name not in context.plan.dead]
 
 
 def _comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
-    others = (setups.Setup(each, setups.ControlPlaneSettings()) for each in context.plan.hosts)
-    return Comparison([*running, *others], context.cluster.settings.control_plane_may_differ)
+    """Return a comparison of the ``running`` setups that also knows the names and addresses of the plan's hosts."""
+    planned = (setups.Setup(host, setups.ControlPlaneSettings()) for host in context.plan.hosts)
+    return Comparison([*running, *planned], context.cluster.settings.control_plane_may_differ)

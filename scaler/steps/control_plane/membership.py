@@ -16,6 +16,7 @@ from scaler.steps.load_balancers.backends import driver_of, read_backends
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
+    from scaler.model.etcd import Member
     from scaler.model.inventory import Host
     from scaler.plan.membership import MembershipRow, MembershipTable
     from scaler.steps.base import Failures, StepContext
@@ -30,50 +31,76 @@ def inspect(
     that are up, or with ``configured`` all but former masters. ``removed`` hosts are not queried, and are left out of
     the rows for the inventory.
     """
-    away = {host.name for host in removed}
-    cluster, plan = context.cluster, context.plan
-    known = [*cluster.hosts().values(), *plan.hosts]
-    by_address = {host.address: host.name for host in known}
-    by_url = {client_url(host): host.name for host in known}
+    removed_names = {host.name for host in removed}
+    cluster = context.cluster
+    plan = context.plan
+    known_hosts = [*cluster.hosts().values(), *plan.hosts]
+    by_address = {host.address: host.name for host in known_hosts}
+    by_url = {client_url(host): host.name for host in known_hosts}
     members = context.etcd.members()
-    voting = {by_url.get(url, "") for m in members if not m.learner for url in m.client_urls[:1]}
-    new_etcd = [h for h in plan.hosts if h.name in voting] if plan.adds_to == "etcd" or cluster.own_etcd else []
-    new = [h for h in plan.hosts if h in context.masters] if plan.adds_to == "masters" else []
-    serving = [master for master in context.masters if master.name not in away]
+    etcd_hosts = [*cluster.etcd, *_new_voting_hosts(context, members, by_url)]
+    masters = list(cluster.masters)
+    if plan.adds_to == "masters":
+        masters += [host for host in plan.hosts if host in context.masters]
+    serving = without(context.masters, removed_names)
+    # A master that was left for later is not contacted.
+    reachable = without(serving, context.later)
+    etcd_lists = {master.name: running.read_flags(context.ssh, master).etcd_servers for master in reachable}
     return membership.table(
-        etcd=_without(away, [*cluster.etcd, *new_etcd]),
-        masters=_without(away, [*cluster.masters, *new]),
+        etcd=_names_except(etcd_hosts, removed_names),
+        masters=_names_except(masters, removed_names),
         members=members,
-        etcd_lists={
-            master.name: running.read_flags(context.ssh, master).etcd_servers
-            for master in serving
-            if master.name not in context.later
-        },
+        etcd_lists=etcd_lists,
         by_url=by_url,
-        backends=_backends(context, by_address, away, everywhere=everywhere, configured=configured),
+        backends=_backends(context, by_address, removed_names, everywhere=everywhere, configured=configured),
         nodes=context.installer.masters.master_nodes(context.kube),
         serving=[master.name for master in serving],
     )
 
 
-def _without(away: Collection[str], hosts: Iterable[Host]) -> list[str]:
-    return [host.name for host in hosts if host.name not in away]
+def _new_voting_hosts(context: StepContext, members: Iterable[Member], name_by_url: dict[str, str]) -> list[Host]:
+    """Return the plan's hosts that are voting members of etcd; the inventory may not have them yet."""
+    if context.plan.adds_to != "etcd" and not context.cluster.own_etcd:
+        return []
+    voting_urls = [member.client_urls[0] for member in members if member.client_urls and not member.learner]
+    voting_names = {name_by_url.get(url) for url in voting_urls}
+    return [host for host in context.plan.hosts if host.name in voting_names]
+
+
+def _names_except(hosts: Iterable[Host], excluded: Collection[str]) -> list[str]:
+    return [host.name for host in hosts if host.name not in excluded]
 
 
 def _backends(
     context: StepContext, by_address: dict[str, str], away: Collection[str], *, everywhere: bool, configured: bool
 ) -> list[MembershipRow]:
+    """Return a row for each load balancer that is not on a host ``away``, with the names of its backends that are up.
+
+    With ``configured``, known hosts count also while they are down. Without ``everywhere``, load balancers on the
+    workers are not queried.
+    """
     if driver_of(context).everywhere and not everywhere:
         return []
-    # A load balancer that was down during a removal still has the former master, which is no member.
-    former = {host.address for host in without(context.cluster.standby, {host.name for host in context.plan.hosts})}
-    listed = by_address.keys() - (former if context.plan.hosts else set()) if configured else set()
-    return [
-        membership.backends(
-            name, (by_address.get(b.address, b.address) for b in backends if b.up or b.address in listed)
-        )
-        for name, backends in read_backends(context, away).items()
-    ]
+    counted_while_down: set[str] = set()
+    if configured:
+        counted_while_down = by_address.keys() - _former_addresses(context)
+    rows = []
+    for balancer, backends in read_backends(context, away).items():
+        addresses = [backend.address for backend in backends if backend.up or backend.address in counted_while_down]
+        names = [by_address.get(address, address) for address in addresses]
+        rows.append(membership.backends(balancer, names))
+    return rows
+
+
+def _former_addresses(context: StepContext) -> set[str]:
+    """Return the addresses of the standby hosts that the plan does not change; none for a plan without hosts.
+
+    A load balancer that was down during a removal still has the former master, which is no member.
+    """
+    planned = {host.name for host in context.plan.hosts}
+    if not planned:
+        return set()
+    return {host.address for host in without(context.cluster.standby, planned)}
 
 
 # A backend may fail one health check of its load balancer.
@@ -96,6 +123,7 @@ class MembershipConsistent(FixedDescription, NoUndo):
         leaving = [host for host in hosts if context.plan.removes(host)]
 
         def differences() -> list[str]:
+            """Read the membership, keep it for the run's result, and return its inconsistencies."""
             table = inspect(context, removed=leaving)
             context.measures["sets"] = table.model_dump(mode="json")
             return table.differences()

@@ -52,43 +52,67 @@ def install_hosts(
     most that many seconds; the start then continues by itself. The binaries are sent ahead for the ``first`` host,
     and while ``staging`` others.
     """
-    joins: Group = group or ("etcd" if context.plan.adds_to == "etcd" else "masters")
+    group = group or joined_group(context)
     # The first host of a cluster has no other to be built after.
     installer = TemplateMasters() if first else context.installer.masters
-    context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in (etcd_servers or {}).items()}
-    variables: dict[str, dict[str, Any]] = {}
-    if first or staging:
-        files = partial(installer.binaries, context, group=joins)
+    if etcd_servers:
+        context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in etcd_servers.items()}
+    sends_binaries = first or staging
+    if sends_binaries:
+        files = partial(installer.binaries, context, group=group)
         send_ahead.start(context, hosts, files, of_node=False)
 
+    variables: dict[str, dict[str, Any]] = {}
+
     def prepare(host: Host) -> None:
-        if joins == "masters" and not first and host.name not in context[ETCD_SERVERS]:
-            context[ETCD_SERVERS][host.name] = tuple(other_members(context, host))
-        installation = Installation(
-            host=host,
-            group=joins,
-            directory=context.secrets(f"{host.name}-{joins}"),
-            initial_cluster=context[INITIAL_CLUSTER].get(host.name, ""),
-            etcd_servers=context[ETCD_SERVERS].get(host.name, ()),
-            start_seconds=start_seconds,
-            read_names=lambda: {} if first else inherited.read_names(context, host, etcd_only=joins == "etcd"),
-            read_quota=lambda: inherited.read_quota(context),
-        )
-        own = installer.variables(context.cluster, installation, context.clock.now())
-        variables[host.name] = own | _common_variables(context, installation, run, first=first)
+        """Collect the playbook's variables for ``host``."""
+        installation = _plan_installation(context, host, group, first=first, start_seconds=start_seconds)
+        installer_variables = installer.variables(context.cluster, installation, context.clock.now())
+        variables[host.name] = installer_variables | _common_variables(context, installation, run, first=first)
 
     failures = failures_on(hosts, prepare)
     if prepared := without(hosts, failures):
-        run_on = send_ahead.install if first or staging else run_playbook
-        failures |= run_on(context, installer.playbooks[joins], joins, prepared, variables)
+        install = send_ahead.install if sends_binaries else run_playbook
+        failures |= install(context, installer.playbooks[group], group, prepared, variables)
     return failures
 
 
+def joined_group(context: StepContext) -> Group:
+    """Return whether the plan's hosts are installed as etcd hosts or as masters."""
+    return "etcd" if context.plan.adds_to == "etcd" else "masters"
+
+
+def _plan_installation(
+    context: StepContext, host: Host, group: Group, *, first: bool, start_seconds: int
+) -> Installation:
+    """Return the installer's input for ``host``; the ``first`` host of a cluster inherits nothing from others."""
+    if group == "masters" and not first and host.name not in context[ETCD_SERVERS]:
+        context[ETCD_SERVERS][host.name] = tuple(other_members(context, host))
+
+    def read_names() -> dict[str, tuple[str, ...]]:
+        """Return the names that the certificates of the running hosts share."""
+        if first:
+            return {}
+        return inherited.read_names(context, host, etcd_only=group == "etcd")
+
+    return Installation(
+        host=host,
+        group=group,
+        directory=context.secrets(f"{host.name}-{group}"),
+        initial_cluster=context[INITIAL_CLUSTER].get(host.name, ""),
+        etcd_servers=context[ETCD_SERVERS].get(host.name, ()),
+        start_seconds=start_seconds,
+        read_names=read_names,
+        read_quota=lambda: inherited.read_quota(context),
+    )
+
+
 def _common_variables(
-    context: StepContext, installation: Installation, run: Sequence[str] | None, *, first: bool
+    context: StepContext, installation: Installation, units_to_start: Sequence[str] | None, *, first: bool
 ) -> dict[str, Any]:
     """Return the variables that the playbooks of all installers get."""
-    host, directory = installation.host, installation.directory
+    host = installation.host
+    directory = installation.directory
     variables: dict[str, Any] = {
         "node_name": host.name,
         "node_ip": host.address,
@@ -107,8 +131,8 @@ def _common_variables(
         variables[profiles.VARIABLE] = context.plan.inherited_variables.get(profiles.VARIABLE, profiles.LEGACY)
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds
-    if run is not None:
-        variables["scaler_run"] = list(run)
+    if units_to_start is not None:
+        variables["scaler_run"] = list(units_to_start)
     if installation.etcd_servers:
         variables["kube_apiserver_etcd_servers"] = list(installation.etcd_servers)
     return variables
@@ -116,14 +140,14 @@ def _common_variables(
 
 def other_members(context: StepContext, host: Host) -> list[str]:
     """Return the client URLs of all voting members but ``host``'s, for an API server whose own does not vote yet."""
-    members = [m for m in context.etcd.members() if peer_url(host) not in m.peer_urls]
+    members = [member for member in context.etcd.members() if peer_url(host) not in member.peer_urls]
     return client_urls(members)
 
 
 def reset_host(context: StepContext, host: Host) -> None:
     """Stop the units of ``host`` and restore its previous state; raises StepError if that fails."""
     group = context.plan.adds_to
-    if failure := run_playbook(context, REMOVALS[group], group, [host], {host.name: {"scaler_rollback": True}}).get(
-        host.name
-    ):
+    variables = {host.name: {"scaler_rollback": True}}
+    failures = run_playbook(context, REMOVALS[group], group, [host], variables)
+    if failure := failures.get(host.name):
         raise StepError(f"{host.name} could not be reset: {failure}")

@@ -14,12 +14,11 @@ from scaler.install.installer import choose
 from scaler.pki import names
 from scaler.steps import send_ahead
 from scaler.steps.base import failures_on, must_run, without
-from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, reset_host
+from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, joined_group, reset_host
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.install.masters import Group
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
@@ -44,15 +43,18 @@ class MasterStaged:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
-        failures = install_hosts(context, hosts, [], staging=True)
+        failures = install_hosts(context, hosts, run=[], staging=True)
         # New members are tested from each other too, and from those that an earlier run promoted.
         joining = without(context.plan.joining, failures) if _gets_member(context) else []
-        members = list({host.name: host for host in (*context.cluster.etcd, *joining)}.values())
+        by_name = {host.name: host for host in (*context.cluster.etcd, *joining)}
+        members = list(by_name.values())
+        running_members = without(members, {host.name for host in hosts})
 
         def test(host: Host) -> None:
+            """Check the host's certificates, and its connections to and from etcd's members."""
             _must_have_all_names(context, host)
-            pinned = _must_reach_members(context, host, without(members, {each.name for each in hosts}))
-            _must_be_reached_by_members(context, host, without(members, {host.name}), pin=pinned)
+            needs_pinning = _must_reach_members(context, host, running_members)
+            _must_be_reached_by_members(context, host, without(members, {host.name}), pin=needs_pinning)
 
         return failures | failures_on(without(hosts, failures), test)
 
@@ -63,11 +65,13 @@ class MasterStaged:
 
 
 def _gets_member(context: StepContext) -> bool:
+    """Return whether the new hosts get an etcd member."""
     return context.plan.adds_to == "etcd" or context.own_etcd
 
 
 def _must_have_all_names(context: StepContext, host: Host) -> None:
-    group: Group = "etcd" if context.plan.adds_to == "etcd" else "masters"
+    """Raise StepError if a certificate on ``host`` lacks a name or address that the installer requires."""
+    group = joined_group(context)
     for path, required in context.installer.masters.required_names(context.cluster, host, group).items():
         pem = must_run(context, host, ["cat", path], failed=f"{host.name}: {path} cannot be read")
         missing = names.missing(pem.encode(), required)
@@ -83,12 +87,13 @@ def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host
 
     Returns whether a member has a valid certificate that OpenSSL refuses.
     """
-    tls, requests = context.installer.masters.etcd_tls, list[https.Request]()
-    for each in members:
+    tls = context.installer.masters.etcd_tls
+    requests: list[https.Request] = []
+    for member in members:
         if _gets_member(context):
-            requests.append(https.Request(address=each.address, port=2380, path="/members", **tls(peer=True)))
+            requests.append(https.Request(address=member.address, port=2380, path="/members", **tls(peer=True)))
         if context.plan.adds_to == "masters":
-            requests.append(https.Request(address=each.address, port=2379, path="/health", **tls(peer=False)))
+            requests.append(https.Request(address=member.address, port=2379, path="/health", **tls(peer=False)))
     responses = https.send(context.ssh, host, requests)
     for request, response in zip(requests, responses, strict=True):
         if response.error:
@@ -96,26 +101,28 @@ def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host
                 f"{host.name} cannot connect to etcd at {request.address}:{request.port}: {response.error}",
                 hint="check firewalls between the two, and that both have certificates of the same CA",
             )
-    return any(each.pinned for each in responses)
+    return any(response.pinned for response in responses)
 
 
 def _must_be_reached_by_members(context: StepContext, host: Host, others: Sequence[Host], *, pin: bool) -> None:
-    """Listen on etcd's ports of the new host and connect from each member's host, to detect one-way firewalls."""
+    """Listen on etcd's ports of the new host and connect from each member's host, to detect one-way firewalls.
+
+    With ``pin``, the listener accepts the members' certificates although OpenSSL refuses them.
+    """
     if not _gets_member(context):
         return
     files = context.installer.masters.etcd_tls(peer=True)
     pinned = https.client_certificates(context.ssh, host, others, files) if pin else []
-    with Threads(1) as pool:
+    if _runs_etcd(context, host):
         # A learner that an earlier run started listens there itself; on its client port only when it has caught up.
-        state = context.ssh.run(host, ["systemctl", "show", "--property=SubState", ETCD_UNIT]).out.strip()
-        runs = state in {"SubState=running", "SubState=start"}
-        ports = (2380,) if runs else (2379, 2380)
-        clients, seconds = len(others), LISTEN_SECONDS
+        results = on_each(others, lambda other: _why_unreached(context, other, host, ports=(2380,)))
+    else:
+        ports = (2379, 2380)
         listen = partial(https.listen, context.ssh, host, ports, files=files, path=_REACH, pinned=pinned)
-        listening = None if runs else pool.submit(listen, clients=clients, seconds=seconds)
-        results = on_each(others, lambda other: _why_unreached(context, other, host, ports))
-        if listening:
-            listening.result()
+        with Threads(1) as pool:
+            listener = pool.submit(listen, clients=len(others), seconds=LISTEN_SECONDS)
+            results = on_each(others, lambda other: _why_unreached(context, other, host, ports))
+            listener.result()
     for name, why in results.items():
         if why:
             reason = why.message if isinstance(why, ScalerError) else why
@@ -125,10 +132,17 @@ def _must_be_reached_by_members(context: StepContext, host: Host, others: Sequen
             )
 
 
+def _runs_etcd(context: StepContext, host: Host) -> bool:
+    """Return whether etcd is running or starting on ``host``."""
+    state = context.ssh.run(host, ["systemctl", "show", "--property=SubState", ETCD_UNIT]).out.strip()
+    return state in {"SubState=running", "SubState=start"}
+
+
 def _why_unreached(context: StepContext, other: Host, host: Host, ports: Sequence[int]) -> str:
     """Connect from ``other`` to each port until it answers; return the last error if one does not."""
 
     def connect(port: int) -> str:
+        """Send one request to ``port`` of the new host; return the error, if any."""
         files = context.installer.masters.etcd_tls(peer=True)
         request = https.Request(address=host.address, port=port, path=_REACH, **files)
         return https.send(context.ssh, other, [request], seconds=3)[0].error

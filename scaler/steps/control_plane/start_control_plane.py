@@ -38,30 +38,38 @@ class ControlPlaneStarted(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the units that do not run, and wait for them; an API server that runs correctly is not restarted."""
-        addresses = {backend.address for backends in read_backends(context).values() for backend in backends}
+        backend_addresses: set[str] = set()
+        for backends in read_backends(context).values():
+            backend_addresses |= {backend.address for backend in backends}
         # After an earlier run, a host may already be a load balancer backend when its API server needs a restart.
-        serving = [host for host in hosts if host.address in addresses]
+        serving = [host for host in hosts if host.address in backend_addresses]
         _add_masters(context, serving)
         failures: Failures = {}
         for host in serving:
-            failures |= _start(context, [host], disable(context, host))
-        new = [host for host in hosts if host not in serving]
-        failures |= _start(context, new, ()) if new else {}
-        _add_masters(context, without(new, failures))
+            disabled_in = disable(context, host)
+            failures |= _start(context, [host], disabled_in)
+        new_hosts = [host for host in hosts if host not in serving]
+        if new_hosts:
+            failures |= _start(context, new_hosts, disabled_in=())
+        _add_masters(context, without(new_hosts, failures))
         return failures
 
 
 def _add_masters(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Add ``hosts`` to the run's masters in service, unless they are among them."""
     context.masters += without(hosts, {master.name for master in context.masters})
 
 
 def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Balancer]) -> Failures:
     """Start the control planes of ``hosts`` in parallel; a ready one is enabled in the load balancers again."""
     members = context.etcd.members()
-    lists = {host.name: client_urls(members, host) for host in hosts}
-    units = [*([ETCD_UNIT] if context.own_etcd else []), APISERVER, *CONTROLLERS]
+    etcd_servers = {host.name: client_urls(members, host) for host in hosts}
+    units = [APISERVER, *CONTROLLERS]
+    if context.own_etcd:
+        units.insert(0, ETCD_UNIT)
 
     def verify(host: Host) -> None:
+        """Wait for the API server, enable it, wait for the controllers, and compare the host with other masters."""
         must_be_ready(context, host)
         enable(context, disabled_in, host)
         for unit in CONTROLLERS:
@@ -69,8 +77,8 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
         inherited.must_equal_the_others(context, host, COMPONENTS)
 
     installer = context.installer.masters
-    failures = failures_on(hosts, lambda host: installer.prepare_restart(context.ssh, host, lists[host.name]))
-    failures |= install_hosts(context, without(hosts, failures), units, etcd_servers=lists)
+    failures = failures_on(hosts, lambda host: installer.prepare_restart(context.ssh, host, etcd_servers[host.name]))
+    failures |= install_hosts(context, without(hosts, failures), units, etcd_servers=etcd_servers)
     return failures | failures_on(without(hosts, failures), verify)
 
 
@@ -78,9 +86,11 @@ def must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
     """Wait until the controller in ``unit`` answers /healthz; raises StepError with its log."""
     address, port = context.installer.masters.health_endpoint(host, unit.removesuffix(".service"))
     request = https.Request(address=address, port=port, path="/healthz")
-    if why := wait_while(
-        context.clock, lambda: https.send(context.ssh, host, [request])[0].error, timeout=HEALTHY_SECONDS, every=0.5
-    ):
+
+    def probe() -> str:
+        return https.send(context.ssh, host, [request])[0].error
+
+    if why := wait_while(context.clock, probe, timeout=HEALTHY_SECONDS, every=0.5):
         raise StepError(
             f"{host.name}: {unit} is not healthy: {why}; waited {limit_text(HEALTHY_SECONDS)}"
             + log_excerpt(context, host, unit)

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from scaler.model.clouds import ManagedCluster
     from scaler.model.inventory import Settings, Subject
+    from scaler.model.state import Taint
     from scaler.plan.plan import AnyPlan
     from scaler.steps.context import Failures, RunContext
 
@@ -40,38 +41,20 @@ class CheckPodStart(NoUndo):
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Create a few pods for the scheduler to place; it is enough if one of them starts."""
         plan = context.plan
-        returning = plan.drain and plan.drain.nodes_return
-        leaving = {host.name for host in (hosts if returning else plan.hosts)} - set(plan.joins)
-        usable = []
-        for node in each_node(context.kube):
-            if node.name not in leaving and node.ready and not node.spec.unschedulable:
-                usable.append(node)
-                if node.takes_pods:
-                    break
-        if not usable:
-            raise StepError(
-                "no node that stays takes pods",
-                hint="uncordon one of these: scaler kubectl -- get nodes; nothing was evicted",
-            )
-        # Tolerate the taints of masters and dedicated nodes only if there are no other nodes.
-        taints = (
-            () if any(node.takes_pods for node in usable) else dict.fromkeys(t for n in usable for t in n.spec.taints)
-        )
-        where = _namespace(context, context.run)
+        # If the nodes return, as after a reboot, only the hosts of this batch are unavailable.
+        nodes_return = plan.drain is not None and plan.drain.nodes_return
+        drained = hosts if nodes_return else plan.hosts
+        leaving = {host.name for host in drained} - set(plan.joins)
+        taints = _taints_to_tolerate(context, leaving)
+        scratch = _namespace(context, context.run)
         try:
-            where.open()
+            scratch.open()
         except NotAllowedError as e:
             context.warn(f"whether the cluster starts pods was not checked before the drain: {e.message}")
             return {}
         try:
-            admission, build = Admission(where, context.verify_image), free_pods(leaving)
-            pods = admission.admit(build, admission.place(taints=taints))
-            # A quota may allow only one.
-            with suppress(RefusedError):
-                for number in range(1, PODS):
-                    pods += admission.admit(build, admission.place(number=number, taints=taints))
-            where.create(pods)
-            _must_start(where)
+            _create_pods(scratch, context.verify_image, leaving, taints)
+            _must_start(scratch)
         finally:
             # An earlier run that was killed may have left its namespace.
             for run in context.runs:
@@ -79,22 +62,58 @@ class CheckPodStart(NoUndo):
         return {}
 
 
+def _taints_to_tolerate(context: RunContext, leaving: set[str]) -> list[Taint]:
+    """Return the taints of the usable nodes that stay; none if one of them takes pods without tolerations.
+
+    Raises StepError if no node that stays is Ready and schedulable.
+    """
+    usable = []
+    for node in each_node(context.kube):
+        if node.name in leaving or not node.ready or node.spec.unschedulable:
+            continue
+        if node.takes_pods:
+            return []
+        usable.append(node)
+    if not usable:
+        raise StepError(
+            "no node that stays takes pods",
+            hint="uncordon one of these: scaler kubectl -- get nodes; nothing was evicted",
+        )
+    taints = [taint for node in usable for taint in node.spec.taints]
+    return list(dict.fromkeys(taints))
+
+
+def _create_pods(scratch: ScratchNamespace, image: str, leaving: set[str], taints: Sequence[Taint]) -> None:
+    """Create up to PODS test pods that avoid the ``leaving`` nodes and tolerate ``taints``."""
+    admission = Admission(scratch, image)
+    build = free_pods(leaving)
+    pods = admission.admit(build, admission.place(taints=taints))
+    # A quota may allow only one.
+    with suppress(RefusedError):
+        for number in range(1, PODS):
+            pods += admission.admit(build, admission.place(number=number, taints=taints))
+    scratch.create(pods)
+
+
 def _namespace(context: RunContext, run: str) -> ScratchNamespace:
     return ScratchNamespace(context.kube, context.clock, f"{run}-drain", context.verify_pods)
 
 
-def _must_start(where: ScratchNamespace) -> None:
+def _must_start(scratch: ScratchNamespace) -> None:
     """Wait until one of the pods has started; raises StepError with what the API reports about them."""
     seen: list[dict[str, Any]] = []
 
     def none_started() -> bool:
-        found = where.kube.get((resources.PODS, resources.EVENTS), namespace=where.namespace)
+        """Read the test pods and their events; return whether no pod has started yet."""
+        nonlocal seen
+        objects = scratch.kube.get((resources.PODS, resources.EVENTS), namespace=scratch.namespace)
         # The name of an event begins with that of its pod.
-        seen[:] = [each for each in found if each["metadata"]["name"].startswith(where.prefix)]
-        return not any(map(_has_started, seen))
+        seen = [body for body in objects if body["metadata"]["name"].startswith(scratch.prefix)]
+        return not any(_has_started(body) for body in seen)
 
-    if wait_while(where.clock, none_started, timeout=START_SECONDS, every=0.3):
-        why = "; ".join(dict.fromkeys(where.why(each) for each in seen if each["kind"] == "Pod"))
+    if wait_while(scratch.clock, none_started, timeout=START_SECONDS, every=0.3):
+        reasons = [scratch.why(body) for body in seen if body["kind"] == "Pod"]
+        why = "; ".join(dict.fromkeys(reasons))
         raise StepError(
             f"the cluster starts no new pod within {limit_text(START_SECONDS)}: {why}",
             hint="repair that first, since evicted pods would not start again; nothing was evicted",

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Settings, Subject
+    from scaler.model.state import Node
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
     from scaler.steps.context import Failures, RunContext
@@ -31,10 +32,10 @@ class CordonNodes(FixedDescription):
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Annotate and cordon the nodes; those that an operator has already cordoned stay as they are."""
-        found = nodes(context.kube, [host.name for host in hosts])
-        failures = {node.name: not_planned(node) for node in found if not is_same(context.plan, node)}
-        ours = [node for node in found if node.name not in failures]
-        to_cordon = [n.name for n in ours if not n.spec.unschedulable or LEAVING_ANNOTATION in n.metadata.annotations]
+        existing = nodes(context.kube, [host.name for host in hosts])
+        failures = {node.name: not_planned(node) for node in existing if not is_same(context.plan, node)}
+        planned = [node for node in existing if node.name not in failures]
+        to_cordon = [node.name for node in planned if not _is_cordoned_by_operator(node)]
         # Annotate first: if the run is killed in between, the next one must not take this cordon for an operator's.
         context.kube.annotate(to_cordon, {LEAVING_ANNOTATION: context.run})
         context.kube.cordon(to_cordon)
@@ -50,6 +51,10 @@ class CordonNodes(FixedDescription):
                 context.kube.annotate([node.name], {LEAVING_ANNOTATION: None})
 
 
+def _is_cordoned_by_operator(node: Node) -> bool:
+    return node.spec.unschedulable and LEAVING_ANNOTATION not in node.metadata.annotations
+
+
 CORDON_NODES = CordonNodes()
 
 
@@ -63,20 +68,14 @@ class UncordonNodes(NoUndo):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        like = node_installer(plan).cordoned_like
-        return [f"Leave the node cordoned, as {like} is." if like else "Uncordon the node."]
+        if reference := node_installer(plan).cordoned_like:
+            return [f"Leave the node cordoned, as {reference} is."]
+        return ["Uncordon the node."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon all hosts' nodes, and report the DaemonSets that fail there."""
         names = [host.name for host in hosts]
-        cordoned = [name for name, rejoin in context.plan.rejoins.items() if rejoin.stays_cordoned and name in names]
-        if like := node_installer(context.plan).cordoned_like:
-            context.step_result = f"Nodes left cordoned, like {like}"
-        elif len(cordoned) == len(names):
-            context.step_result = "Nodes left cordoned"
-        else:
-            context.kube.uncordon(name for name in names if name not in cordoned)
-            context.step_result = f"Uncordon nodes except {', '.join(cordoned)}" if cordoned else ""
+        context.step_result = _uncordon(context, names)
         context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         try:
             kept_marks.forget(context.kube, context.plan.marks, hosts)
@@ -85,6 +84,19 @@ class UncordonNodes(NoUndo):
         if context.cluster.settings.verify_daemonsets == "warn":
             daemon_pods.report(context, names, were_tainted=bool(startup_taint.candidates(context.plan)))
         return {}
+
+
+def _uncordon(context: StepContext, names: Sequence[str]) -> str:
+    """Uncordon the nodes that the plan does not keep cordoned; if it keeps any, return the step's result line."""
+    if reference := node_installer(context.plan).cordoned_like:
+        return f"Nodes left cordoned, like {reference}"
+    cordoned = [name for name, rejoin in context.plan.rejoins.items() if rejoin.stays_cordoned and name in names]
+    if len(cordoned) == len(names):
+        return "Nodes left cordoned"
+    context.kube.uncordon(name for name in names if name not in cordoned)
+    if cordoned:
+        return f"Uncordon nodes except {', '.join(cordoned)}"
+    return ""
 
 
 UNCORDON_NODES = UncordonNodes()

@@ -57,9 +57,10 @@ class DrainNodes(NoUndo):
         """Describe what happens to each pod."""
         del settings
         drain = plan.drain or Drain()
+        evicted = [pod for pod in plan.pods if pod.node not in plan.dead]
         lines = [
             f"Evict its pods as their budgets allow. Wait at most {drain.timeout} s until they are Ready elsewhere.",
-            *plan_pods.as_lines([pod for pod in plan.pods if pod.node not in plan.dead]),
+            *plan_pods.as_lines(evicted),
         ]
         for name in plan.dead:
             ended = ", ".join(pod.key for pod in plan.pods if pod.node == name) or "none"
@@ -68,15 +69,16 @@ class DrainNodes(NoUndo):
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Drain all hosts in parallel, each with its own timeout; StatefulSet pods keep their order over all hosts."""
-        found = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
-        names = [host.name for host in hosts if host.name in found]
-        failures = {name: not_planned(found[name]) for name in names if not is_same(context.plan, found[name])}
+        by_name = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
+        names = [host.name for host in hosts if host.name in by_name]
+        failures = {name: not_planned(by_name[name]) for name in names if not is_same(context.plan, by_name[name])}
         names = [name for name in names if name not in failures]
+        drain = context.plan.drain or Drain()
         with_retries = partial(
             retry,
             context.clock,
             when=lambda e: isinstance(e, UnreachableError),
-            seconds=Exact((context.plan.drain or Drain()).timeout),
+            seconds=Exact(drain.timeout),
             pause=lambda _: EVERY,
         )
         with_retries(lambda: context[EVICTED].record(names))
@@ -96,6 +98,7 @@ def drain_in_parallel(context: RunContext, names: Sequence[str], *, replaced: bo
     turns = Turns(name for name in names if name not in context.plan.dead)
 
     def drain(name: str) -> str:
+        """Drain one node, or delete the pods of a lost one; return the reason for a failure."""
         try:
             if name in context.plan.dead:
                 return _delete_pods(context, name)
@@ -104,7 +107,13 @@ def drain_in_parallel(context: RunContext, names: Sequence[str], *, replaced: bo
             turns.leave(name)
 
     results = run_each(names, drain, at_once=len(names) or 1)
-    return {name: why.message if isinstance(why, ScalerError) else why for name, why in results.items() if why}
+    failures = {}
+    for name, result in results.items():
+        if isinstance(result, ScalerError):
+            failures[name] = result.message
+        elif result:
+            failures[name] = result
+    return failures
 
 
 def _delete_pods(context: RunContext, name: str) -> str:
@@ -115,8 +124,8 @@ def _delete_pods(context: RunContext, name: str) -> str:
     return ""
 
 
-def _if_broken(context: RunContext, name: str) -> BrokenNode | None:
-    """Return what terminates pods in place of the node's kubelet; there is no SSH to the nodes of a cloud."""
+def _kubelet_stand_in(context: RunContext, name: str) -> BrokenNode | None:
+    """Return the helper that terminates pods over SSH if the kubelet does not; None for a node of a cloud."""
     if not isinstance(context.plan, Plan):
         return None
     from scaler.steps.drain.broken_nodes import BrokenNode  # noqa: PLC0415 - loads the clients to hosts
@@ -132,19 +141,21 @@ class _Drain:
         self._turns = turns
         self._kube = context.kube
         self._name = name
-        self._broken = _if_broken(context, name)
+        self._broken = _kubelet_stand_in(context, name)
         self._drain = context.plan.drain or Drain()
         self._blocked: dict[str, KubeError] = {}
         self._pods: dict[str, Pod] = {}
-        self._rest: list[Leaving] = []
+        self._remaining: list[Leaving] = []
         self._attached: list[str] = []
         self._api_error = ""
-        # The pods of earlier drains that this one waits for; None before the first check.
-        self._held = None if replaced else ""
+        # Before its first eviction, the drain waits until no pod of an earlier drain is down.
+        self._awaits_earlier_drains = replaced
+        self._earlier_pods_down = ""
         # StatefulSet pods that wait for a pod of another node, and for which one.
         self._waiting: dict[str, str] = {}
         # Controllers whose pods will stay Pending, according to the plan.
         self._pending = {(pod.namespace, pod.owner) for pod in context.plan.pods if pod.pending}
+        # The controllers whose new pods are awaited; None until they are read, before the first eviction.
         self._controllers: list[Controller] | None = None if replaced else []
         self._incomplete: list[Controller] = []
         self._not_ready: set[str] = set()
@@ -157,11 +168,9 @@ class _Drain:
         self._abandoned: set[str] = set()
         # The controllers of the evicted pods, by namespace and KIND/NAME.
         self._evicted: set[tuple[str, str]] = set()
-        self._seconds_left, self._counted_at, self._paused = (
-            float(self._drain.timeout),
-            context.clock.monotonic(),
-            False,
-        )
+        self._seconds_left = float(self._drain.timeout)
+        self._counted_at = context.clock.monotonic()
+        self._paused = False
         self._failure = "interrupted"
 
     def run(self) -> str:
@@ -175,7 +184,9 @@ class _Drain:
         return self._failure
 
     def _must_continue(self) -> bool:
-        self._api_error, self._waiting = "", {}
+        """Run one round of evictions; return whether another one is needed and the timeout allows it."""
+        self._api_error = ""
+        self._waiting = {}
         try:
             if self._run_round():
                 self._failure = ""
@@ -185,54 +196,69 @@ class _Drain:
             self._api_error = e.message
         now = self._context.clock.monotonic()
         # While all pods that are left here wait for pods of other nodes, the timeout is paused.
-        self._seconds_left -= 0.0 if self._paused else now - self._counted_at
-        self._counted_at, self._paused = now, self._only_waits()
+        if not self._paused:
+            self._seconds_left -= now - self._counted_at
+        self._counted_at = now
+        self._paused = self._only_waits()
         if self._seconds_left <= 0:
             self._failure = f"not drained after {self._drain.timeout} s: {'; '.join(self._why())}"
         return self._seconds_left > 0
 
     def _only_waits(self) -> bool:
-        ordered = [pod for pod in self._rest if pod.fate is plan_pods.Fate.ordered]
-        sets = plan_pods.by_stateful_set(ordered)
-        return bool(self._waiting) and len(ordered) == len(self._rest) and len(sets) == len(self._waiting)
+        """Return whether all remaining pods belong to StatefulSets that wait for pods of other nodes."""
+        if not self._waiting:
+            return False
+        if any(pod.fate is not plan_pods.Fate.ordered for pod in self._remaining):
+            return False
+        # Each StatefulSet has at most one pod in ``_waiting``.
+        return len(plan_pods.by_stateful_set(self._remaining)) == len(self._waiting)
 
     def _run_round(self) -> bool:
         """Evict the pods whose turn it is; return whether the node is drained."""
-        here = pods.on_node(self._kube, self._name)
-        classified = self._classify(here)
-        self._pods = {pod.metadata.uid: pod for pod in here}
-        self._not_ready |= {uid for uid, pod in self._pods.items() if not pod.ready and pod.metadata.deleted is None}
-        if self._broken is None:
-            self._give_up_on_silent_kubelet(here)
-        self._rest = [pod for pod in classified if not pod.stays and pod.uid not in self._returned]
-        self._attached = self._still_attached(here)
-        ending = [pod for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
+        self._read_node()
+        terminating = [pod for pod in self._remaining if self._pods[pod.uid].metadata.deleted is not None]
         if self._broken:
-            self._broken.terminate([self._pods[pod.uid] for pod in ending])
-        turn = self._turns.next_turn(self._name, self._rest, ending, self._is_back)
+            self._broken.terminate([self._pods[pod.uid] for pod in terminating])
+        turn = self._turns.next_turn(self._name, self._remaining, terminating, self._is_back)
         if self._is_held():
             return False
         if self._controllers is None:
             self._controllers = replacements.controllers(self._kube, self._replaced())
         self._waiting = turn.waiting
-        others = [pod for pod in self._rest if pod.fate is not plan_pods.Fate.ordered]
-        self._evict([pod for pod in (*others, *turn.pods) if pod not in ending])
+        unordered = [pod for pod in self._remaining if pod.fate is not plan_pods.Fate.ordered]
+        self._evict([pod for pod in (*unordered, *turn.pods) if pod not in terminating])
         awaited = self._turns.awaited(self._name)
-        if self._rest or awaited:
-            self._context.say(f"{self._name}: {len(self._rest)} pods to go")
-        if self._rest or awaited or self._attached:
+        if self._remaining or awaited:
+            self._context.say(f"{self._name}: {len(self._remaining)} pods to go")
+        if self._remaining or awaited or self._attached:
             return False
-        self._incomplete = self._controllers = replacements.incomplete(
-            self._kube, self._controllers, self._context.warn, allow_pending=self._drain.allow_pending
-        )
-        if self._incomplete:
-            owners = ", ".join(f"{each.namespace}/{each.owner.name}" for each in self._incomplete)
-            self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
+        self._check_replacements(self._controllers)
         return not self._incomplete
+
+    def _read_node(self) -> None:
+        """Read the node's pods and volumes, and record which of them still have to leave it."""
+        node_pods = pods.on_node(self._kube, self._name)
+        classified = self._classify(node_pods)
+        self._pods = {pod.metadata.uid: pod for pod in node_pods}
+        self._not_ready |= {uid for uid, pod in self._pods.items() if not pod.ready and pod.metadata.deleted is None}
+        if self._broken is None:
+            self._give_up_on_silent_kubelet(node_pods)
+        self._remaining = [pod for pod in classified if not pod.stays and pod.uid not in self._returned]
+        self._attached = self._still_attached(node_pods)
+
+    def _check_replacements(self, controllers: Sequence[Controller]) -> None:
+        """Record and report the ``controllers`` that still lack Ready pods; only they are checked again."""
+        self._incomplete = replacements.incomplete(
+            self._kube, controllers, self._context.warn, allow_pending=self._drain.allow_pending
+        )
+        self._controllers = self._incomplete
+        if self._incomplete:
+            owners = ", ".join(f"{controller.namespace}/{controller.owner.name}" for controller in self._incomplete)
+            self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
 
     def _is_held(self) -> bool:
         """Return whether pods of earlier drains are down; raises StepError if this run has waited for them already."""
-        if self._held == "":
+        if not self._awaits_earlier_drains:
             return False
         evicted = self._context[EVICTED]
         down = evicted.blocking(self._name)
@@ -240,59 +266,72 @@ class _Drain:
             raise StepError(f"not drained, because pods are {down}")
         if down:
             self._context.say(f"{self._name}: waiting until the pods of an earlier drain are Ready")
-        elif self._held:
+        elif self._earlier_pods_down:
             # More pods are Ready than when they were counted.
             evicted.record([self._name])
-        self._held = down
+        self._earlier_pods_down = down
+        self._awaits_earlier_drains = bool(down)
         return bool(down)
 
-    def _give_up_on_silent_kubelet(self, here: list[Pod]) -> None:
+    def _give_up_on_silent_kubelet(self, node_pods: list[Pod]) -> None:
         """Let the evicted pods of a cloud's node end with its machine, if no kubelet terminates them."""
-        ending = {pod.metadata.uid for pod in here if pod.metadata.deleted is not None} - self._abandoned
-        if ending and any(node.silent for node in nodes(self._kube, [self._name])):
+        terminating = {pod.metadata.uid for pod in node_pods if pod.metadata.deleted is not None} - self._abandoned
+        if terminating and any(node.silent for node in nodes(self._kube, [self._name])):
             self._context.say(f"{self._name} does not report: its evicted pods end when its machine is terminated")
-            self._abandoned |= ending
-            self._returned |= ending
+            self._abandoned |= terminating
+            self._returned |= terminating
 
-    def _classify(self, here: list[Pod]) -> tuple[Leaving, ...]:
+    def _classify(self, node_pods: list[Pod]) -> tuple[Leaving, ...]:
         """Return what happens to the pods; raises StepError if the options do not allow that for a new one."""
-        new = {pod.metadata.uid for pod in here} - self._seen
-        if new:
-            self._jobs = pods.jobs(self._kube, here)
+        new_uids = {pod.metadata.uid for pod in node_pods} - self._seen
+        if new_uids:
+            self._jobs = pods.jobs(self._kube, node_pods)
             self._volumes = pods.persistent_volumes(self._kube)
-            self._local = self._local_claims(here)
-        found = classify_pods(here, self._local, self._jobs)
-        self._seen |= new
-        self._returned |= {pod.uid for pod in found if pod.uid in new and (pod.namespace, pod.owner) in self._evicted}
+            self._local = self._local_claims(node_pods)
+        classified = classify_pods(node_pods, self._local, self._jobs)
+        self._seen |= new_uids
+        new_pods = [pod for pod in classified if pod.uid in new_uids]
+        # The replacement of an evicted pod can come back to the cordoned node; it is not evicted again.
+        self._returned |= {pod.uid for pod in new_pods if (pod.namespace, pod.owner) in self._evicted}
         # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
-        unchecked = [pod for pod in found if pod.uid in new - self._returned]
-        if refused := [*pod_obstacles(unchecked, {pod.key: pod for pod in here}, self._drain)]:
+        unchecked = [pod for pod in new_pods if pod.uid not in self._returned]
+        by_key = {pod.key: pod for pod in node_pods}
+        refused = list(pod_obstacles(unchecked, by_key, self._drain))
+        if refused:
             options = obstacles.options(refused)
-            lines = [*(each.display_name for each in refused), options and f"to accept this, use {options}"]
-            raise StepError("; ".join(filter(None, lines)))
-        return found
+            lines = [obstacle.display_name for obstacle in refused]
+            if options:
+                lines.append(f"to accept this, use {options}")
+            raise StepError("; ".join(lines))
+        return classified
 
-    def _local_claims(self, here: list[Pod]) -> set[str]:
-        """Return the claims of the pods ``here`` whose data is lost with the nodes that the plan removes."""
-        claims, plan = {claim for pod in here for claim in pod.claims}, self._context.plan
+    def _local_claims(self, node_pods: list[Pod]) -> set[str]:
+        """Return the claims of ``node_pods`` whose data is lost with the nodes that the plan removes."""
+        claims = {claim for pod in node_pods for claim in pod.claims}
+        plan = self._context.plan
         volumes = [volume for volume in self._volumes if volume.claim in claims and volume.spec.nodes]
         if not volumes or self._drain.nodes_return:
             return set()
         workload = Workload(nodes(self._kube), {}, volumes)
-        names = {self._name, *(host.name for host in plan.hosts if host.name not in plan.joins)}
-        return local_claims(workload, stranded_claims(workload, names & workload.by_name.keys()))
+        leaving = {host.name for host in plan.hosts if host.name not in plan.joins}
+        leaving.add(self._name)
+        stranded = stranded_claims(workload, leaving & workload.by_name.keys())
+        return local_claims(workload, stranded)
 
     def _replaced(self) -> list[Pod]:
         """Return the pods that their controllers create again on other nodes, except StatefulSet pods (see Turns)."""
-        going = [pod for pod in self._rest if pod.fate is plan_pods.Fate.moves]
+        going = [pod for pod in self._remaining if pod.fate is plan_pods.Fate.moves]
         expected = [self._pods[pod.uid] for pod in going if (pod.namespace, pod.owner) not in self._pending]
         return [pod for pod in expected if not pod.placeholder]
 
     def _evict(self, turn: list[Leaving]) -> None:
-        def evict(key: str) -> None:
-            self._kube.evict(by_key[key].namespace, by_key[key].name, by_key[key].uid)
-
+        """Request the eviction of the pods in ``turn``, in parallel, and record which requests the API refuses."""
         by_key = {pod.key: pod for pod in turn}
+
+        def evict(key: str) -> None:
+            pod = by_key[key]
+            self._kube.evict(pod.namespace, pod.name, pod.uid)
+
         # Before the requests, since one may take effect although its response is lost.
         self._evicted |= {(pod.namespace, pod.owner) for pod in turn if pod.owner}
         refused: dict[str, KubeError] = {}
@@ -311,50 +350,61 @@ class _Drain:
             return True
         new = pods.find_pod(self._kube, old.namespace, old.name)
         if (old.namespace, old.owner) in self._pending:
+            # The plan accepts that the new pod stays Pending, so only the old one has to end.
             return new is None or new.metadata.uid != old.uid
         if new is None:
-            return not pods.needs_ordinal(self._kube, old.namespace, old.owner.partition("/")[2], old.ordinal)
+            _kind, _, stateful_set = old.owner.partition("/")
+            return not pods.needs_ordinal(self._kube, old.namespace, stateful_set, old.ordinal)
         if new.metadata.uid == old.uid or not new.spec.node:
             return new.unschedulable and self._drain.allow_pending
         # A pod that was not Ready before the drain does not have to be Ready now.
         return new.ready or old.uid in self._not_ready
 
-    def _still_attached(self, here: list[Pod]) -> list[str]:
+    def _still_attached(self, node_pods: list[Pod]) -> list[str]:
         """Return the volumes that are attached to the node for pods that leave it."""
-        attached = {each.spec.source.volume for each in pods.attachments(self._kube, self._name)}
-        going = {pod.uid for pod in self._rest}
-        kept = {claim for pod in here if pod.metadata.uid not in going and not pod.finished for claim in pod.claims}
-        return sorted(attached - {volume.metadata.name for volume in self._volumes if volume.claim in kept})
+        attached = {attachment.spec.source.volume for attachment in pods.attachments(self._kube, self._name)}
+        leaving_uids = {pod.uid for pod in self._remaining}
+        kept_claims: set[str] = set()
+        for pod in node_pods:
+            if pod.metadata.uid not in leaving_uids and not pod.finished:
+                kept_claims.update(pod.claims)
+        kept_volumes = {volume.metadata.name for volume in self._volumes if volume.claim in kept_claims}
+        return sorted(attached - kept_volumes)
 
     def _why(self) -> list[str]:
         """Return the reasons why the node is not drained yet, pod by pod."""
         if self._api_error:
             return [self._api_error]
-        if self._held:
-            return [f"pods are {self._held}"]
-        result = [self._why_refused(pod) for pod in self._rest if pod.key in self._blocked]
-        ending = [pod.key for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
-        if ending:
-            result.append(f"still ending: {', '.join(ending)}")
-        listed = {pod.uid for pod in self._rest}
-        result += [
+        if self._earlier_pods_down:
+            return [f"pods are {self._earlier_pods_down}"]
+        reasons = [self._why_refused(pod) for pod in self._remaining if pod.key in self._blocked]
+        terminating = [pod.key for pod in self._remaining if self._pods[pod.uid].metadata.deleted is not None]
+        if terminating:
+            reasons.append(f"still ending: {', '.join(terminating)}")
+        remaining_uids = {pod.uid for pod in self._remaining}
+        reasons += [
             f"{pod.key} is not Ready on another node yet{replacements.last_warning(self._kube, pod)}"
             for pod in self._turns.awaited(self._name)
-            if pod.uid not in listed
+            if pod.uid not in remaining_uids
         ]
-        result += [f"{key} waits for {ahead}" for key, ahead in self._waiting.items()]
-        if self._attached and not self._rest:
-            result.append(f"volumes are still attached: {', '.join(self._attached)}")
-        result += [replacements.describe_missing(self._kube, each) for each in self._incomplete]
-        return result or [f"pods are left: {', '.join(pod.key for pod in self._rest)}"]
+        reasons += [f"{key} waits for {ahead}" for key, ahead in self._waiting.items()]
+        if self._attached and not self._remaining:
+            reasons.append(f"volumes are still attached: {', '.join(self._attached)}")
+        reasons += [replacements.describe_missing(self._kube, controller) for controller in self._incomplete]
+        if not reasons:
+            remaining = ", ".join(pod.key for pod in self._remaining)
+            reasons.append(f"pods are left: {remaining}")
+        return reasons
 
     def _why_refused(self, pod: Leaving) -> str:
+        """Return why the API refuses to evict ``pod``: its PodDisruptionBudgets, or else the API's own message."""
         error = self._blocked[pod.key]
-        guards = [b.display_name for b in pods.budgets(self._kube) if b.guards(self._pods[pod.uid])]
+        budgets = [budget.display_name for budget in pods.budgets(self._kube) if budget.guards(self._pods[pod.uid])]
         # The API refuses a pod with several budgets as an internal error, without a cause.
-        if "DisruptionBudget" not in error.causes and len(guards) <= 1:
+        if "DisruptionBudget" not in error.causes and len(budgets) <= 1:
             return f"{pod.key}: {error.detail}"
-        return f"{' and '.join(guards) or 'the API'} does not let {pod.key} go"
+        blocker = " and ".join(budgets) or "the API"
+        return f"{blocker} does not let {pod.key} go"
 
 
 DRAIN_NODES = DrainNodes()

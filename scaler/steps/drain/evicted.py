@@ -46,15 +46,24 @@ def forget_hint(name: str) -> str:
 
 def describe(kube: Kube, workload: Controller, node: Node | None, removed: str = "") -> tuple[str, str]:
     """Return the pods of ``workload`` that are down, and the next step; ``node`` is the one they may return to."""
-    namespace, owner = workload.namespace, workload.owner
+    namespace = workload.namespace
+    owner = workload.owner
     down = replacements.not_working(kube, workload, removed)
-    names = ", ".join([pod.key for pod in down] or [f"{namespace}/{name}" for name in workload.evicted])
-    subject = f"pod {down[0].metadata.name}" if down else f"{owner.kind.lower()} {owner.name}"
+    if down:
+        names = ", ".join(pod.key for pod in down)
+        subject = f"pod {down[0].metadata.name}"
+    else:
+        names = ", ".join(f"{namespace}/{name}" for name in workload.evicted)
+        subject = f"{owner.kind.lower()} {owner.name}"
     hint = f"find the cause: scaler kubectl -- describe {subject} --namespace {namespace}"
     if removed:
         hint = f"add a node that accepts the pods, or change the workload; {hint}"
     elif node and LEAVING_ANNOTATION not in node.metadata.annotations:
-        hint = next(filter(None, (scheduling.return_hint(pod, node) for pod in down if not pod.spec.node)), hint)
+        unscheduled = [pod for pod in down if not pod.spec.node]
+        for pod in unscheduled:
+            if return_hint := scheduling.return_hint(pod, node):
+                hint = return_hint
+                break
     return f"{names} of {owner.kind} {owner.name}", hint
 
 
@@ -62,59 +71,85 @@ class EvictedWorkloads:
     """The workloads of the plan's nodes, with their Ready pods before the first drain of this run or an earlier one."""
 
     def __init__(self, kube: Kube, plan: AnyPlan) -> None:
-        self._kube, self._plan, self._drain = kube, plan, plan.drain or Drain()
-        names = set(plan.hosts_of("awaits-evicted-pods"))
-        # A rollback must not wait for the pods that it is to bring back.
-        found = nodes(kube, sorted(names - set(plan.dead))) if names - set(plan.dead) and not plan.rolls_back else []
-        # By node: what its annotation has, what further evictions wait for, what runs there, and what may stay down.
-        self._recorded = {n.name: self._short(recorded(n)) for n in found if ANNOTATION in n.metadata.annotations}
+        self._kube = kube
+        self._plan = plan
+        self._drain = plan.drain or Drain()
+        # By node: the workloads in its annotation.
+        self._recorded = self._read_annotations()
+        # By node: the workloads that further evictions wait for.
         self._awaited = dict(self._recorded)
+        # By node: the workloads that run there.
         self._running: dict[str, list[Controller]] = {}
+        # By node: the workloads that may stay down.
         self._accepted: dict[str, list[Controller]] = {}
         self._pending = {(pod.namespace, pod.owner) for pod in plan.pods if pod.pending}
         self.has_failed = False
 
+    def _read_annotations(self) -> dict[str, list[Controller]]:
+        """Return, by node of the plan, the workloads that an earlier run has evicted and that still lack pods."""
+        names = set(self._plan.hosts_of("awaits-evicted-pods")) - set(self._plan.dead)
+        # A rollback must not wait for the pods that it is to bring back.
+        if not names or self._plan.rolls_back:
+            return {}
+        annotated = [node for node in nodes(self._kube, sorted(names)) if ANNOTATION in node.metadata.annotations]
+        return {node.name: self._incomplete(recorded(node)) for node in annotated}
+
     def record(self, names: Sequence[str]) -> None:
         """Count the Ready pods of the workloads on the nodes; call this before any of them is drained."""
-        for name, here in pods.by_node(self._kube, (), names).items():
+        for name, node_pods in pods.by_node(self._kube, (), names).items():
             lost = name in self._plan.dead
-            self._running[name] = running = [
-                each._replace(may_be_down=each.owner.kind == "DaemonSet" or each.key in self._pending)
-                for each in replacements.controllers(self._kube, [p for p in here if self._returns(p)], lost=lost)
-            ]
-            before = self._recorded.get(name, [])
-            most = {each.owner.uid: each for each in sorted((*before, *running), key=lambda each: each.working)}
-            if not lost and (workloads := [*most.values()]) != before:
-                self._kube.annotate([name], {ANNOTATION: _FORMAT.dump_json(workloads).decode()})
-                self._recorded[name] = workloads
+            returning = [pod for pod in node_pods if self._returns(pod)]
+            running = []
+            for workload in replacements.controllers(self._kube, returning, lost=lost):
+                may_be_down = workload.owner.kind == "DaemonSet" or workload.key in self._pending
+                running.append(workload._replace(may_be_down=may_be_down))
+            self._running[name] = running
+            if not lost:
+                self._annotate(name, running)
+
+    def _annotate(self, name: str, running: Sequence[Controller]) -> None:
+        """Add the ``running`` workloads to the Node's annotation; each keeps its highest count of Ready pods."""
+        before = self._recorded.get(name, [])
+        ascending = sorted([*before, *running], key=lambda workload: workload.working)
+        highest_by_owner = {workload.owner.uid: workload for workload in ascending}
+        workloads = list(highest_by_owner.values())
+        if workloads != before:
+            self._kube.annotate([name], {ANNOTATION: _FORMAT.dump_json(workloads).decode()})
+            self._recorded[name] = workloads
 
     def groups(self, names: Sequence[str]) -> list[list[str]]:
         """Split the recorded nodes, so that those drained together do not have all Ready pods of a workload."""
+        return batches.split(names, self._have_all_replicas)
 
-        def has_all_replicas(group: Sequence[str]) -> bool:
-            left: dict[str, int] = {}
-            for each in (each for name in group for each in self._running[name]):
+    def _have_all_replicas(self, names: Sequence[str]) -> bool:
+        """Return whether the nodes ``names`` together have all Ready pods of a workload that runs on several nodes."""
+        pods_elsewhere: dict[str, int] = {}
+        for name in names:
+            for workload in self._running[name]:
+                is_spread = len(workload.evicted) < workload.working
                 # The pods of a StatefulSet take turns.
-                if each.owner.kind not in {"DaemonSet", "StatefulSet"} and len(each.evicted) < each.working:
-                    left[each.owner.uid] = left.get(each.owner.uid, each.working) - len(each.evicted)
-            return 0 in left.values()
-
-        return batches.split(names, has_all_replicas)
+                if is_spread and workload.owner.kind not in {"DaemonSet", "StatefulSet"}:
+                    pods_elsewhere.setdefault(workload.owner.uid, workload.working)
+                    pods_elsewhere[workload.owner.uid] -= len(workload.evicted)
+        return 0 in pods_elsewhere.values()
 
     def refresh(self) -> None:
         """Stop waiting for the workloads that are back: the next drains make them short again."""
-        self._awaited = {name: self._short(workloads) for name, workloads in self._awaited.items()}
+        self._awaited = {name: self._incomplete(workloads) for name, workloads in self._awaited.items()}
 
     def blocking(self, name: str) -> str:
         """Return the pods of earlier drains that must be Ready before node ``name`` is drained; empty if none."""
-        here = {each.owner.uid for each in self._running[name] if each.owner.kind != "DaemonSet"}
+        owners_here = {workload.owner.uid for workload in self._running[name] if workload.owner.kind != "DaemonSet"}
         for other, workloads in self._awaited.items():
             # For a reboot, --allow-pending accepts that a workload lacks the pods of one node at a time.
-            shared = here if self._drain.nodes_return and other != name else set()
-            strict = [each for each in workloads if each.owner.uid in shared]
-            rest = [each for each in workloads if each.owner.uid not in shared and not each.may_be_down]
-            if short := self._short(strict) + self._short(rest, allow_pending=self._drain.allow_pending):
-                return f"down since the drain of {other}: {self._describe(other, short)}; {forget_hint(other)}"
+            shared_owners = owners_here if self._drain.nodes_return and other != name else set()
+            strict = [workload for workload in workloads if workload.owner.uid in shared_owners]
+            unshared = [workload for workload in workloads if workload.owner.uid not in shared_owners]
+            lenient = [workload for workload in unshared if not workload.may_be_down]
+            incomplete = self._incomplete(strict)
+            incomplete += self._incomplete(lenient, allow_pending=self._drain.allow_pending)
+            if incomplete:
+                return f"down since the drain of {other}: {self._describe(other, incomplete)}; {forget_hint(other)}"
         return ""
 
     def end_drain(self, name: str, *, failed: bool) -> None:
@@ -124,41 +159,55 @@ class EvictedWorkloads:
         if failed or self._drain.nodes_return:
             self._awaited[name] = self._recorded.get(name, [])
         else:
-            self._accepted[name] = [each for each in workloads if each.may_be_down or self._drain.allow_pending]
+            self._accepted[name] = [
+                workload for workload in workloads if workload.may_be_down or self._drain.allow_pending
+            ]
             self._forget(name)
 
     def missing(self, name: str) -> str:
         """Return the pods of node ``name`` that are not back, with the next step; if all are back, forget the node."""
-        if short := self._short(self._recorded.get(name, [])):
-            self._awaited[name] = short
-            return self._describe(name, short)
+        if incomplete := self._incomplete(self._recorded.get(name, [])):
+            self._awaited[name] = incomplete
+            return self._describe(name, incomplete)
         self._forget(name)
         return ""
 
     def still_down(self) -> Iterator[tuple[str, str]]:
         """Yield each node whose pods are down at the end of the run, with a message."""
-        for name in [*self._recorded]:
+        for name in list(self._recorded):
             if name not in self._awaited:
                 self._forget(name)
             elif missing := self.missing(name):
                 yield name, f"pods are still down: {missing}"
         for name, workloads in self._accepted.items():
-            for each in replacements.incomplete(self._kube, workloads, removed=name):
-                yield name, f"pods stay down: {'; '.join(describe(self._kube, each, None, name))}"
+            for workload in replacements.incomplete(self._kube, workloads, removed=name):
+                pod_names, hint = describe(self._kube, workload, node=None, removed=name)
+                yield name, f"pods stay down: {pod_names}; {hint}"
 
     def _returns(self, pod: Pod) -> bool:
         """Return whether ``pod``, or its replacement, should run after the change."""
-        ends_with_node = pod.owner and pod.owner.kind == "DaemonSet" and not self._drain.nodes_return
-        return pod.spec.restart_policy == "Always" and not (pod.mirror or pod.placeholder or ends_with_node)
+        if pod.spec.restart_policy != "Always" or pod.mirror or pod.placeholder:
+            return False
+        if pod.owner and pod.owner.kind == "DaemonSet":
+            return self._drain.nodes_return
+        return True
 
-    def _short(self, workloads: Sequence[Controller], *, allow_pending: bool = False) -> list[Controller]:
+    def _incomplete(self, workloads: Sequence[Controller], *, allow_pending: bool = False) -> list[Controller]:
+        """Return the ``workloads`` that have fewer Ready pods than before their eviction."""
         return replacements.incomplete(self._kube, workloads, allow_pending=allow_pending)
 
-    def _describe(self, name: str, short: Sequence[Controller]) -> str:
-        node = next(iter(nodes(self._kube, [name])), None) if self._drain.nodes_return else None
-        return "; ".join(text for each in short for text in describe(self._kube, each, node))
+    def _describe(self, name: str, incomplete: Sequence[Controller]) -> str:
+        """Return the pods that are down since the drain of node ``name``, with the next step for each workload."""
+        node = None
+        if self._drain.nodes_return:
+            node = next(iter(nodes(self._kube, [name])), None)
+        parts: list[str] = []
+        for workload in incomplete:
+            parts += describe(self._kube, workload, node)
+        return "; ".join(parts)
 
     def _forget(self, name: str) -> None:
+        """Stop waiting for the workloads of node ``name``, and delete its annotation."""
         self._awaited.pop(name, None)
         if self._recorded.pop(name, None) is not None:
             # If the annotation stays, the next run finds that its workloads are complete.
@@ -167,6 +216,7 @@ class EvictedWorkloads:
 
 
 def _report_pods_down(context: RunContext) -> None:
+    """At the end of the run, report the evicted pods that do not run again."""
     try:
         for name, message in context[EVICTED].still_down():
             context.postpone(name, message)

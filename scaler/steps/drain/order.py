@@ -28,10 +28,11 @@ class Turns:
     """
 
     def __init__(self, nodes: Iterable[str]) -> None:
-        self._guard = threading.Lock()
+        self._lock = threading.Lock()
         self._unreported = set(nodes)
-        self._left: set[str] = set()
-        self._last: dict[str, dict[str, Leaving]] = {}
+        self._ended_nodes: set[str] = set()
+        # By node and StatefulSet: the pod with the highest ordinal.
+        self._highest_pods: dict[str, dict[str, Leaving]] = {}
         # For each StatefulSet, the pod that was evicted or is terminating, and is not Ready on another node yet.
         self._awaited: dict[str, Leaving] = {}
 
@@ -42,47 +43,63 @@ class Turns:
 
         An evicted pod is awaited until ``is_back`` returns that it runs on another node, or is no longer needed.
         """
-        mine = {key: pods[0] for key, pods in by_stateful_set(rest).items()}
-        with self._guard:
+        highest_pods = {stateful_set: pods[0] for stateful_set, pods in by_stateful_set(rest).items()}
+        with self._lock:
             self._unreported.discard(node)
-            self._last[node] = mine
-            for key, pods in by_stateful_set(ending).items():
-                self._awaited.setdefault(key, pods[0])
-            to_check = {key: pod for key, pod in self._awaited.items() if pod.node in {node, *self._left}}
-        back = [key for key, pod in to_check.items() if is_back(pod)]
-        with self._guard:
-            for key in back:
-                self._awaited.pop(key, None)
-            ahead = {key: self._ahead(key, pod) for key, pod in mine.items()}
-            waiting = {pod.key: ahead[key] for key, pod in mine.items() if self._waits_elsewhere(node, key, ahead[key])}
-            return Turn([pod for key, pod in mine.items() if not ahead[key]], waiting)
+            self._highest_pods[node] = highest_pods
+            for stateful_set, pods in by_stateful_set(ending).items():
+                self._awaited.setdefault(stateful_set, pods[0])
+            to_check = {
+                stateful_set: pod
+                for stateful_set, pod in self._awaited.items()
+                if pod.node in {node, *self._ended_nodes}
+            }
+        # The lock is not held during these requests to the API.
+        back = [stateful_set for stateful_set, pod in to_check.items() if is_back(pod)]
+        with self._lock:
+            for stateful_set in back:
+                self._awaited.pop(stateful_set, None)
+            return self._turn_of(node)
+
+    def _turn_of(self, node: str) -> Turn:
+        """Decide for each StatefulSet on ``node`` whether its highest pod is evicted now, or waits for another node."""
+        turn = Turn(pods=[], waiting={})
+        for stateful_set, pod in self._highest_pods[node].items():
+            ahead = self._ahead(stateful_set, pod)
+            if not ahead:
+                turn.pods.append(pod)
+            elif self._waits_elsewhere(node, stateful_set):
+                turn.waiting[pod.key] = ahead
+        return turn
 
     def record_evicted(self, pods: Iterable[Leaving]) -> None:
         """Record that ``pods`` were evicted."""
-        with self._guard:
+        with self._lock:
             self._awaited |= {key: evicted[0] for key, evicted in by_stateful_set(pods).items()}
 
     def awaited(self, node: str) -> list[Leaving]:
         """Return the pods that were evicted from ``node`` and are not Ready on another node yet."""
-        with self._guard:
+        with self._lock:
             return [pod for pod in self._awaited.values() if pod.node == node]
 
     def leave(self, node: str) -> None:
         """Stop waiting for reports of ``node``, whose drain has ended."""
-        with self._guard:
+        with self._lock:
             self._unreported.discard(node)
-            self._left.add(node)
-            self._last.pop(node, None)
+            self._ended_nodes.add(node)
+            self._highest_pods.pop(node, None)
 
-    def _ahead(self, key: str, pod: Leaving) -> str:
+    def _ahead(self, stateful_set: str, pod: Leaving) -> str:
         """Return what ``pod`` has to wait for; empty if it may be evicted now."""
         if self._unreported:
             return f"what is on {', '.join(sorted(self._unreported))}"
-        awaited = self._awaited.get(key)
-        first = max((last[key] for last in self._last.values() if key in last), key=lambda each: each.ordinal)
-        return awaited.key if awaited else "" if first.ordinal == pod.ordinal else first.key
+        if awaited := self._awaited.get(stateful_set):
+            return awaited.key
+        candidates = [pods[stateful_set] for pods in self._highest_pods.values() if stateful_set in pods]
+        highest = max(candidates, key=lambda candidate: candidate.ordinal)
+        return "" if highest.ordinal == pod.ordinal else highest.key
 
-    def _waits_elsewhere(self, node: str, key: str, ahead: str) -> bool:
-        """Return whether ``ahead`` depends on another node that is still being drained."""
-        awaited = self._awaited.get(key)
-        return bool(ahead) and (awaited is None or awaited.node not in {node, *self._left})
+    def _waits_elsewhere(self, node: str, stateful_set: str) -> bool:
+        """Return whether the StatefulSet's waiting pod on ``node`` depends on another node that is being drained."""
+        awaited = self._awaited.get(stateful_set)
+        return awaited is None or awaited.node not in {node, *self._ended_nodes}

@@ -49,17 +49,15 @@ def controllers(kube: Kube, leaving: Iterable[Pod], *, lost: bool = False) -> li
     for pod in leaving:
         if pod.owner and (pod.working or lost):
             evicted.setdefault((pod.metadata.namespace, pod.owner.uid), []).append(pod)
-    by_namespace = _pods(kube, {namespace for namespace, _ in evicted})
-    return [
-        Controller(
-            namespace,
-            owner,
-            sum(pod.working for pod in _owned(by_namespace[namespace], uid)) + sum(not pod.working for pod in theirs),
-            tuple(pod.metadata.name for pod in theirs),
-        )
-        for (namespace, uid), theirs in evicted.items()
-        if (owner := theirs[0].owner)
-    ]
+    by_namespace = _read_pods(kube, {namespace for namespace, _ in evicted})
+    result = []
+    for (namespace, uid), evicted_pods in evicted.items():
+        if owner := evicted_pods[0].owner:
+            working = sum(pod.working for pod in _owned(by_namespace[namespace], uid))
+            on_lost_node = sum(not pod.working for pod in evicted_pods)
+            names = tuple(pod.metadata.name for pod in evicted_pods)
+            result.append(Controller(namespace, owner, working + on_lost_node, names))
+    return result
 
 
 def incomplete(
@@ -75,33 +73,39 @@ def incomplete(
     With ``allow_pending``, a pod for which the scheduler finds no node counts as working. A pod on the node that is
     ``removed`` does not.
     """
-    by_namespace, result = _pods(kube, {each.namespace for each in expected}), []
-    for each in expected:
-        theirs = _owned(by_namespace[each.namespace], each.owner.uid)
-        now = sum(_works(pod, removed) or (allow_pending and pod.unschedulable) for pod in theirs)
-        if now >= each.working:
+    by_namespace = _read_pods(kube, {workload.namespace for workload in expected})
+    result = []
+    for workload in expected:
+        owned_pods = _owned(by_namespace[workload.namespace], workload.owner.uid)
+        working_now = sum(_works(pod, removed) or (allow_pending and pod.unschedulable) for pod in owned_pods)
+        if working_now >= workload.working:
             continue
-        controller = pods.controller(kube, each.namespace, each.owner)
-        if now < wanted_replicas(controller, each.working):
-            result.append(each)
+        controller = pods.controller(kube, workload.namespace, workload.owner)
+        if working_now < wanted_replicas(controller, workload.working):
+            result.append(workload)
         elif reason := job_failure(controller):
-            warn(f"{each.owner.kind} {each.namespace}/{each.owner.name} has failed after the eviction: {reason}")
+            job = f"{workload.owner.kind} {workload.namespace}/{workload.owner.name}"
+            warn(f"{job} has failed after the eviction: {reason}")
     return result
 
 
 def not_working(kube: Kube, controller: Controller, removed: str = "") -> list[Pod]:
     """Return the pods of ``controller`` that should run and do not, or that are on the node that is ``removed``."""
-    theirs = _owned(pods.in_namespace(kube, controller.namespace), controller.owner.uid)
-    return [pod for pod in theirs if not _works(pod, removed) and not pod.finished]
+    owned_pods = _owned(pods.in_namespace(kube, controller.namespace), controller.owner.uid)
+    return [pod for pod in owned_pods if not _works(pod, removed) and not pod.finished]
 
 
 def _works(pod: Pod, removed: str) -> bool:
-    return pod.working and not (removed and pod.spec.node == removed)
+    """Return whether ``pod`` works, and is not on the node that is ``removed``."""
+    if removed and pod.spec.node == removed:
+        return False
+    return pod.working
 
 
 def describe_missing(kube: Kube, controller: Controller) -> str:
     """Return the names of the pods that did not start, with the newest Warning event about them or their controller."""
-    namespace, owner = controller.namespace, controller.owner
+    namespace = controller.namespace
+    owner = controller.owner
     waiting: list[str] = []
     with suppress(ScalerError):
         waiting = [pod.metadata.name for pod in not_working(kube, controller)]
@@ -114,26 +118,30 @@ def describe_missing(kube: Kube, controller: Controller) -> str:
 def last_warning(kube: Kube, pod: Leaving) -> str:
     """Return the newest Warning event about a StatefulSet's pod, or about the StatefulSet if the pod does not exist."""
     with suppress(ScalerError):
-        exists = pods.find_pod(kube, pod.namespace, pod.name)
-        return _warning(kube, pod.namespace, pod.name if exists else pod.owner.partition("/")[2])
+        if pods.find_pod(kube, pod.namespace, pod.name):
+            return _warning(kube, pod.namespace, pod.name)
+        _kind, _, stateful_set = pod.owner.partition("/")
+        return _warning(kube, pod.namespace, stateful_set)
     return ""
 
 
 def _warning(kube: Kube, namespace: str, name: str) -> str:
+    """Return the newest Warning event about an object, to append to a message; empty if none can be read."""
     with suppress(ScalerError):
         event = pods.last_warning(kube, namespace, name)
         return f": {event}" if event else ""
     return ""
 
 
-def _pods(kube: Kube, namespaces: Iterable[str]) -> dict[str, list[Pod]]:
-    found = {}
+def _read_pods(kube: Kube, namespaces: Iterable[str]) -> dict[str, list[Pod]]:
+    """Read the pods of ``namespaces`` in parallel; raises the first error."""
+    by_namespace = {}
     for name, result in run_each(namespaces, lambda name: pods.in_namespace(kube, name), at_once=_AT_ONCE).items():
         if isinstance(result, ScalerError):
             raise result
-        found[name] = result
-    return found
+        by_namespace[name] = result
+    return by_namespace
 
 
-def _owned(among: Iterable[Pod], uid: str) -> list[Pod]:
-    return [pod for pod in among if pod.owner and pod.owner.uid == uid]
+def _owned(candidates: Iterable[Pod], owner_uid: str) -> list[Pod]:
+    return [pod for pod in candidates if pod.owner and pod.owner.uid == owner_uid]

@@ -36,6 +36,11 @@ class _Pod(NamedTuple):
     created: str
     ready: bool
 
+    @property
+    def title(self) -> str:
+        """Return a name that also fits the pod's replacement: its owner and, for a DaemonSet, its node."""
+        return f"{self.owner} on {self.node}" if self.of_daemonset else self.owner
+
 
 class PodRestart(NamedTuple):
     """A restart for the setting ``title``; ``mark`` stores ``until``, the value of RESTART_ANNOTATION.
@@ -56,36 +61,62 @@ class ClientPods:
     """The pods that read the setting, and that a controller creates again."""
 
     def __init__(self, context: StepContext, wanted: PodRestart) -> None:
-        self._context, self._kube, self._wanted = context, context.kube, wanted
+        self._context = context
+        self._kube = context.kube
+        self._wanted = wanted
+        self._leaving_nodes = {host.name for host in context.plan.leaving}
         self._pods = self._read()
-        self._uids = {pod.uid for pod in self._pods}
+        self._known_uids = {pod.uid for pod in self._pods}
 
     def restart(self, *, everywhere: bool) -> None:
         """Restart all pods, or those that an earlier run left; stop at a healthy pod that does not return."""
-        until, size = self._wanted.until, self._wanted.max_unavailable
-        old = [pod for pod in self._pods if everywhere or pod.created <= until]
-        # The API server's own times do not depend on this machine's clock.
-        self._wanted.mark(max((pod.created for pod in old), default=None))
-        leaving = {host.name for host in self._context.plan.leaving}
-        all_required = self._wanted.all_required
-        staying = [pod for pod in self._pods if (pod.of_daemonset or all_required) and pod.node not in leaving]
+        outdated = [pod for pod in self._pods if everywhere or pod.created <= self._wanted.until]
+        # The mark lets a later run continue. The API server's own times do not depend on this machine's clock.
+        newest = max((pod.created for pod in outdated), default=None)
+        self._wanted.mark(newest)
+
         # If no restart of an earlier attempt has succeeded, this attempt must not break one more node.
-        earlier = [pod for pod in staying if until and pod.created > until]
-        failed = [] if any(pod.ready for pod in earlier) else earlier
-        healthy = [pod for pod in staying if pod.ready and (everywhere or pod.created <= until)]
+        failed = self._failed_restarts()
         self._restart(failed, required=True)
-        # These go first, since they may be the only BGP peers of the healthy pods.
-        self._restart([pod for pod in old if not pod.ready and pod not in failed], required=False)
-        for batch in (healthy[:1], *(healthy[at : at + size] for at in range(1, len(healthy), size))):
-            self._restart(batch, required=True)
-        for pod in old:
-            if pod.ready and (not (pod.of_daemonset or all_required) or pod.node in leaving):
+
+        # Unready pods go before healthy ones, since they may be their only BGP peers.
+        unready = [pod for pod in outdated if not pod.ready and pod not in failed]
+        self._restart(unready, required=False)
+
+        healthy = [pod for pod in outdated if pod.ready]
+        self._restart_in_batches([pod for pod in healthy if self._must_return(pod)])
+        for pod in healthy:
+            if not self._must_return(pod):
                 self._restart([pod], required=False)
         self._wanted.mark(None)
 
+    def _must_return(self, pod: _Pod) -> bool:
+        """Return whether the restart stops if no Ready pod replaces ``pod``."""
+        if pod.node in self._leaving_nodes:
+            return False
+        return pod.of_daemonset or self._wanted.all_required
+
+    def _failed_restarts(self) -> list[_Pod]:
+        """Return the required pods that an earlier attempt has restarted, if none of them is Ready."""
+        if not self._wanted.until:
+            return []
+        restarted = [pod for pod in self._pods if pod.created > self._wanted.until and self._must_return(pod)]
+        if any(pod.ready for pod in restarted):
+            return []
+        return restarted
+
+    def _restart_in_batches(self, pods: Sequence[_Pod]) -> None:
+        """Restart the first pod alone, then ``max_unavailable`` pods at a time; each batch must become Ready."""
+        self._restart(pods[:1], required=True)
+        size = self._wanted.max_unavailable
+        for start in range(1, len(pods), size):
+            self._restart(pods[start : start + size], required=True)
+
     def _restart(self, pods: Sequence[_Pod], *, required: bool) -> None:
         """Delete ``pods`` and wait for the new ones; unless they are ``required``, a timeout is only a warning."""
-        context, namespace, waiting = self._context, self._wanted.namespace, list(pods)
+        context = self._context
+        namespace = self._wanted.namespace
+        waiting = list(pods)
         context.fence()
         for pod in pods:
             context.say(f"{pod.node}: restarting pod {pod.name}")
@@ -93,7 +124,8 @@ class ClientPods:
             retry(context.clock, delete, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
 
         def must_wait() -> bool:
-            waiting[:] = filter(self._is_awaited, waiting)
+            nonlocal waiting
+            waiting = [pod for pod in waiting if self._is_awaited(pod)]
             return bool(waiting)
 
         seconds = READY_SECONDS if required else OTHERS_SECONDS
@@ -104,18 +136,23 @@ class ClientPods:
             context.warn(error.with_hint)
 
     def _timeout_error(self, waiting: Sequence[_Pod], seconds: float) -> StepError:
-        first, namespace = waiting[0], self._wanted.namespace
-        which = ", ".join(f"{pod.owner} on {pod.node}" if pod.of_daemonset else pod.owner for pod in waiting)
-        message = f"not Ready {limit_text(seconds)} after the restart for {self._wanted.title}: {which}"
+        """Return the error that the ``waiting`` pods were not replaced, with details about the first one."""
+        first = waiting[0]
+        namespace = self._wanted.namespace
+        titles = ", ".join(pod.title for pod in waiting)
+        message = f"not Ready {limit_text(seconds)} after the restart for {self._wanted.title}: {titles}"
         if first.of_daemonset:
             owner = daemonset.find(self._kube, first.owner, [namespace])
-            message += f"; {daemonset.why_not_ready(self._kube, owner, first.node) or 'the old pod has not ended'}"
-        shown = next((pod.name for pod in self._like(first)), f"-l {first.labels}")
-        return StepError(message, hint=f"see why: scaler kubectl -- -n {namespace} describe pod {shown}")
+            why = daemonset.why_not_ready(self._kube, owner, first.node) or "the old pod has not ended"
+            message += f"; {why}"
+        candidates = self._possible_replacements(first)
+        selection = candidates[0].name if candidates else f"-l {first.labels}"
+        return StepError(message, hint=f"see why: scaler kubectl -- -n {namespace} describe pod {selection}")
 
-    def _like(self, pod: _Pod) -> list[_Pod]:
+    def _possible_replacements(self, pod: _Pod) -> list[_Pod]:
         """Return the pods that may be the replacement of ``pod``."""
-        return self._read(pod.labels, f"spec.nodeName={pod.node}" if pod.of_daemonset else "")
+        same_node = f"spec.nodeName={pod.node}" if pod.of_daemonset else ""
+        return self._read(pod.labels, same_node)
 
     def _is_awaited(self, old: _Pod) -> bool:
         """Return whether no Ready pod has replaced ``old`` yet, although one can."""
@@ -123,43 +160,54 @@ class ClientPods:
             if old.of_daemonset and self._is_down(old.node):
                 self._context.say(f"{old.node} is not Ready: its new pod starts when the node returns")
                 return False
-            pods = self._like(old)
+            pods = self._possible_replacements(old)
             # The replacement may fit on no other node.
             if self._wanted.all_required and not old.of_daemonset and self._is_down(old.node):
                 return False
         except UnreachableError:
             return True
-        new = next((pod for pod in pods if pod.ready and pod.uid not in self._uids), None)
-        self._uids |= {new.uid} if new else set()
-        return new is None
+        for pod in pods:
+            if pod.ready and pod.uid not in self._known_uids:
+                # Each new pod replaces only one old pod.
+                self._known_uids.add(pod.uid)
+                return False
+        return True
 
     def _is_down(self, name: str) -> bool:
-        return not name or name in self._context.plan.dead or not any(node.ready for node in nodes(self._kube, [name]))
+        """Return whether the node ``name`` is lost, missing or not Ready; an unscheduled pod has no node's name."""
+        if not name or name in self._context.plan.dead:
+            return True
+        return not any(node.ready for node in nodes(self._kube, [name]))
 
     def _read(self, labels: str = "", fields: str = "") -> list[_Pod]:
-        listed = self._kube.get(resources.PODS, namespace=self._wanted.namespace, labels=labels, fields=fields)
-        return [
-            _parse(pod, owner)
-            for pod in listed
-            for owner in pod["metadata"].get("ownerReferences", ())
-            if owner["kind"] in {"DaemonSet", "ReplicaSet"} and self._is_client(pod)
-        ]
+        """Return the pods that match the selectors, read the setting, and belong to a DaemonSet or ReplicaSet."""
+        clients = []
+        for pod in self._kube.get(resources.PODS, namespace=self._wanted.namespace, labels=labels, fields=fields):
+            owners = pod["metadata"].get("ownerReferences", ())
+            controllers = [owner for owner in owners if owner["kind"] in {"DaemonSet", "ReplicaSet"}]
+            if controllers and self._is_client(pod):
+                clients += [_parse(pod, owner) for owner in controllers]
+        return clients
 
     def _is_client(self, pod: JsonObject) -> bool:
+        """Return whether ``pod`` reads the setting, and is neither terminating nor finished."""
         if pod["metadata"].get("deletionTimestamp") or pod["status"].get("phase") in {"Succeeded", "Failed"}:
             return False
         return self._wanted.selects(pod)
 
 
 def _parse(pod: JsonObject, owner: JsonObject) -> _Pod:
-    meta, of_revision = pod["metadata"], {"controller-revision-hash", "pod-template-generation", "pod-template-hash"}
+    """Return the fields of ``pod`` that a restart needs; its ``labels`` also select pods of a newer revision."""
+    meta = pod["metadata"]
+    revision_labels = {"controller-revision-hash", "pod-template-generation", "pod-template-hash"}
+    labels = [f"{key}={value}" for key, value in meta["labels"].items() if key not in revision_labels]
     return _Pod(
         name=meta["name"],
         uid=meta["uid"],
         node=pod["spec"].get("nodeName", ""),
         owner=owner["name"],
         of_daemonset=owner["kind"] == "DaemonSet",
-        labels=",".join(f"{key}={value}" for key, value in meta["labels"].items() if key not in of_revision),
+        labels=",".join(labels),
         created=meta["creationTimestamp"],
         ready=is_ready(pod),
     )

@@ -8,6 +8,7 @@ from scaler.drivers import cni
 from scaler.errors import StepError
 from scaler.gateways.kube import resources
 from scaler.model.etcd_list import RESTART_ANNOTATION
+from scaler.steps.base import without
 from scaler.steps.etcd.client_pods import ClientPods, PodRestart
 from scaler.steps.etcd.health import client_url, peer_url
 
@@ -48,38 +49,57 @@ class UpdateEtcdClients:
 
 
 def _update(context: StepContext, leaving: Sequence[Host]) -> None:
+    """Write the voting members, except the ``leaving`` ones, into the CNI's list, and restart its pods."""
     driver = cni.driver_for(context.cluster.settings.cni)
     clients = cni.CniClients(context.cluster, context.kube, context.ssh, context.etcd, context.plan.hosts)
-    voting = {url for member in context.etcd.members() if not member.learner for url in member.peer_urls}
-    hosts = (host for host in (*context.cluster.etcd, *context.plan.joining) if peer_url(host) in voting)
-    urls = {client_url(host) for host in hosts if host.name not in {each.name for each in leaving}}
-    found = driver.etcd_list(clients)
-    if found is None or not found.difference(urls):
+    urls = _voting_urls(context, leaving)
+    etcd_list = driver.etcd_list(clients)
+    if etcd_list is None or not etcd_list.difference(urls):
         return
-    if why := found.obstacle if urls else "no host of the inventory is a voting member":
-        raise StepError(f"{found.title} is not updated: {why}", hint="see what differs: scaler status")
-    if changed := not found.equals(urls):
-        context.note({"etcd_endpoints": sorted(urls), "etcd_endpoints_before": sorted(found.copies[0])})
-        driver.set_etcd_list(clients, found, urls)
-    context.later[found.tool] = found.tool_update(urls)
-    ClientPods(context, _restart_for(context.kube, found)).restart(everywhere=changed)
+    obstacle = etcd_list.obstacle if urls else "no host of the inventory is a voting member"
+    if obstacle:
+        raise StepError(f"{etcd_list.title} is not updated: {obstacle}", hint="see what differs: scaler status")
+    # If the list is right already, an earlier run has left only the restart.
+    changed = not etcd_list.equals(urls)
+    if changed:
+        context.note({"etcd_endpoints": sorted(urls), "etcd_endpoints_before": sorted(etcd_list.copies[0])})
+        driver.set_etcd_list(clients, etcd_list, urls)
+    context.later[etcd_list.tool] = etcd_list.tool_update(urls)
+    ClientPods(context, _restart_for(context.kube, etcd_list)).restart(everywhere=changed)
 
 
-def _restart_for(kube: Kube, found: EtcdList) -> PodRestart:
+def _voting_urls(context: StepContext, leaving: Sequence[Host]) -> set[str]:
+    """Return the client URLs of the voting members on known hosts, except the ``leaving`` ones."""
+    voting_peers: set[str] = set()
+    for member in context.etcd.members():
+        if not member.learner:
+            voting_peers.update(member.peer_urls)
+    hosts = (*context.cluster.etcd, *context.plan.joining)
+    staying = without(hosts, {host.name for host in leaving})
+    return {client_url(host) for host in staying if peer_url(host) in voting_peers}
+
+
+def _restart_for(kube: Kube, etcd_list: EtcdList) -> PodRestart:
     """Return the restart of the pods that have the list in their environment."""
 
     def reads_list(pod: JsonObject) -> bool:
+        """Return whether a container of ``pod`` takes a variable from the list's key in the ConfigMap."""
         containers = (*pod["spec"].get("initContainers", ()), *pod["spec"].get("containers", ()))
-        sources = (
-            each.get("valueFrom", {}).get("configMapKeyRef", {}) for c in containers for each in c.get("env", ())
-        )
-        return any((each.get("name"), each.get("key")) == (found.config_map, found.key) for each in sources)
+        for container in containers:
+            for variable in container.get("env", ()):
+                source = variable.get("valueFrom", {}).get("configMapKeyRef", {})
+                if source.get("name") == etcd_list.config_map and source.get("key") == etcd_list.key:
+                    return True
+        return False
 
     def mark(until: str | None) -> None:
+        """Record in the ConfigMap that pods created up to ``until`` need a restart; None deletes the record."""
         changes = {"metadata": {"annotations": {RESTART_ANNOTATION: until}}}
-        kube.patch(resources.CONFIG_MAPS, found.config_map, changes, namespace=found.namespace)
+        kube.patch(resources.CONFIG_MAPS, etcd_list.config_map, changes, namespace=etcd_list.namespace)
 
-    return PodRestart(found.title, found.namespace, reads_list, mark, found.restart_until, found.max_unavailable)
+    return PodRestart(
+        etcd_list.title, etcd_list.namespace, reads_list, mark, etcd_list.restart_until, etcd_list.max_unavailable
+    )
 
 
 UPDATE_ETCD_CLIENTS = UpdateEtcdClients()

@@ -26,7 +26,9 @@ LOOPBACK = "lo"
 
 def holds_vip(context: StepContext, host: Host) -> bool:
     """Return whether new connections to the VIP arrive at ``host``."""
-    return interfaces(context.ssh, host).get(context.cluster.settings.vip or "", LOOPBACK) != LOOPBACK
+    interface_by_address = interfaces(context.ssh, host)
+    interface = interface_by_address.get(context.cluster.settings.vip or "")
+    return interface is not None and interface != LOOPBACK
 
 
 def other_balancers(context: StepContext, *names: str) -> list[Host]:
@@ -39,30 +41,40 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
     hosts = [host for host in context.cluster.loadbalancers if host.name in down]
     if not hosts or context.cluster.settings.balancer_on_each_node:
         return
-    names, others = ", ".join(host.name for host in hosts), other_balancers(context, *down)
-    error = UnreachableError if any(isinstance(e, UnreachableError) for e in down.values()) else StepError
-    causes = "".join(f"\n{e.with_hint}" for e in down.values())
+    names = ", ".join(host.name for host in hosts)
+    others = other_balancers(context, *down)
+    any_unreachable = any(isinstance(cause, UnreachableError) for cause in down.values())
+    error_type = UnreachableError if any_unreachable else StepError
+    causes = "".join(f"\n{cause.with_hint}" for cause in down.values())
     if not others:
-        raise error(
+        raise error_type(
             f"no load balancer can be changed:{causes}",
             hint=f"repair {names}, or set up a new load balancer: scaler add-loadbalancer HOST",
         )
     if why := wait_while(context.clock, lambda: _why_in_use(context, hosts, others), timeout=SECONDS, every=1.0):
         keepalived = " while Keepalived runs on the others" if context.cluster.settings.vip else ""
-        raise error(
+        raise error_type(
             f"{names} cannot be left out of this change, since {why}; the last contact failed:{causes}",
             hint=f"repair {names}, or power off {names}{keepalived}; then run the same command again",
         )
 
 
 def _why_in_use(context: StepContext, hosts: Sequence[Host], others: Sequence[Host]) -> str:
+    """Return why clients may still use the load balancers ``hosts``, as seen from the ``others``; empty if not."""
     settings = context.cluster.settings
     if settings.vip:
-        moved = True in on_each(others, lambda other: holds_vip(context, other)).values()
+        has_vip = on_each(others, lambda other: holds_vip(context, other))
+        # A result can also be an error.
+        moved = any(result is True for result in has_vip.values())
         return "" if moved else f"no other load balancer has the VIP {settings.vip}"
     requests = [https.Request(address=host.address, port=settings.api_port) for host in hosts]
     results = on_each(others, lambda other: https.send(context.ssh, other, requests, seconds=3)).values()
-    responses = [response for result in results if not isinstance(result, ScalerError) for response in result]
+    responses = []
+    for result in results:
+        if not isinstance(result, ScalerError):
+            responses += result
     if not responses:
         return "no other load balancer answers"
-    return f"the API answers at port {settings.api_port} there" if any(each.status for each in responses) else ""
+    if any(response.status for response in responses):
+        return f"the API answers at port {settings.api_port} there"
+    return ""

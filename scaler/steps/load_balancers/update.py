@@ -50,14 +50,19 @@ class ValidateLoadBalancers(NoUndo):
         return [f"Let each load balancer ({settings.loadbalancer}) validate its new configuration; nothing is changed."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Validate on each one; if every worker has one, only on the first reachable, since all get the same."""
+        """Validate on each load balancer; if every worker has the same one, only on the first that is reachable."""
         driver = driver_of(context)
         balancers = serving_balancers(context)
         failures: Failures = {}
-        for batch in [[one] for one in balancers] if driver.everywhere else [balancers]:
-            failures = driver.validate(clients(context), batch, [*context.masters, *hosts])
-            if not any(is_lost(why) for why in failures.values()) or not driver.everywhere:
-                break
+        masters = [*context.masters, *hosts]
+        if driver.everywhere:
+            for balancer in balancers:
+                failures = driver.validate(clients(context), [balancer], masters)
+                if not any(is_lost(why) for why in failures.values()):
+                    break
+        else:
+            failures = driver.validate(clients(context), balancers, masters)
+        # A lost connection says nothing about the configuration.
         if not all(is_lost(why) for why in failures.values()):
             raise StepError("\n".join(f"{name}: {why}" for name, why in failures.items()))
         return {}
@@ -89,8 +94,12 @@ class UpdateLoadBalancers(NoUndo):
 
 def _outdated(context: StepContext, masters: Sequence[Host], away: Collection[str] = ()) -> list[Balancer]:
     """Return the load balancers that do not send to exactly ``masters``, except those on the hosts ``away``."""
-    wanted, backends = {(master.address, True) for master in masters}, read_backends(context, away)
-    names = {name for name, found in backends.items() if {(b.address, b.up) for b in found} != wanted}
+    wanted = {master.address for master in masters}
+    names = set()
+    for name, backends in read_backends(context, away).items():
+        addresses = {backend.address for backend in backends}
+        if addresses != wanted or not all(backend.up for backend in backends):
+            names.add(name)
     return [balancer for balancer in reachable_balancers(context) if balancer.name in names]
 
 
@@ -98,58 +107,77 @@ def set_backends(
     context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host], former: Sequence[Host]
 ) -> None:
     """Make ``masters`` the only backends of ``balancers``; if one fails, those already updated get ``former`` again."""
-    driver, updated = driver_of(context), []
+    driver = driver_of(context)
+    updated = []
     if driver.everywhere:
         _set_in_batches(context, balancers, masters, former)
         return
     try:
         for balancer in vip_holder_last(context, balancers):
-            context.say(f"{balancer.name}: setting the backends to {', '.join(m.name for m in masters)}")
+            context.say(f"{balancer.name}: setting the backends to {_names(masters)}")
             updated.append(balancer)
             with unless_down(context, balancer, reloads=True):
                 must_set_backends(driver, clients(context), balancer, masters)
                 must_serve(context, balancer, masters)
             must_answer(context)
     except ScalerError as e:
-        raise StepError(e.message + _restore(context, updated, former), hint=e.hint) from e
+        not_restored = _restore(context, updated, former)
+        raise StepError("\n".join([e.message, *not_restored]), hint=e.hint) from e
 
 
-def _restore(context: StepContext, updated: Sequence[Balancer], former: Sequence[Host]) -> str:
-    """Restore the former backends; return the load balancers where that failed, one per line."""
-    left = []
-    for balancer in reversed(updated) if former else ():
+def _names(hosts: Sequence[Host | Balancer]) -> str:
+    return ", ".join(host.name for host in hosts)
+
+
+def _restore(context: StepContext, updated: Sequence[Balancer], former: Sequence[Host]) -> list[str]:
+    """Give the ``updated`` load balancers their ``former`` backends, if any; return a message for each failure."""
+    if not former:
+        return []
+    errors = []
+    for balancer in reversed(updated):
         try:
             must_set_backends(driver_of(context), clients(context), balancer, former)
         except ScalerError as e:
-            left.append(f"{balancer.name} keeps the new configuration: {e.message}")
-    return "".join(f"\n{line}" for line in left)
+            errors.append(f"{balancer.name} keeps the new configuration: {e.message}")
+    return errors
 
 
 def _set_in_batches(
     context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host], former: Sequence[Host]
 ) -> None:
-    """Update one, then batches; report unreachable ones for later, and stop after a batch with any other failure."""
+    """Make ``masters`` the backends of ``balancers``, batch by batch.
+
+    An unreachable load balancer is left for later. After any other failure, all load balancers that were reached get
+    their ``former`` backends again, and StepError is raised.
+    """
     driver = driver_of(context)
-    size = max(1, round(len(balancers) * BATCH))
-    starts = [0, *range(1, len(balancers), size)] if balancers else []
-    batches = [balancers[i : i + (size if i else 1)] for i in starts]
     reached: list[Balancer] = []
-    for batch in batches:
-        context.say(f"{', '.join(b.name for b in batch)}: setting the backends to {', '.join(m.name for m in masters)}")
+    for batch in _batches(balancers):
+        context.say(f"{_names(batch)}: setting the backends to {_names(masters)}")
         failures = driver.set_backends(clients(context), batch, masters)
-        away = {name: UnreachableError(why) for name, why in failures.items() if is_lost(why)}
-        leave_out(context, away)
+        unreachable = {name: UnreachableError(why) for name, why in failures.items() if is_lost(why)}
+        leave_out(context, unreachable)
         reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
         failures |= _not_serving(context, reloaded, masters)
-        errors = [f"{name}: {why}" for name, why in failures.items() if name not in away]
-        reached += [balancer for balancer in batch if balancer.name not in away]
+        errors = [f"{name}: {why}" for name, why in failures.items() if name not in unreachable]
+        reached += [balancer for balancer in batch if balancer.name not in unreachable]
         if errors:
-            left = driver.set_backends(clients(context), reached, former) if former else {}
-            errors += [f"{name} keeps the new configuration: {why}" for name, why in left.items()]
+            not_restored = driver.set_backends(clients(context), reached, former) if former else {}
+            errors += [f"{name} keeps the new configuration: {why}" for name, why in not_restored.items()]
             raise StepError("\n".join(errors))
 
 
+def _batches(balancers: Sequence[Balancer]) -> list[Sequence[Balancer]]:
+    """Split ``balancers``: the first one alone, then the fraction BATCH of them at a time."""
+    if not balancers:
+        return []
+    size = max(1, round(len(balancers) * BATCH))
+    later_batches = [balancers[start : start + size] for start in range(1, len(balancers), size)]
+    return [balancers[:1], *later_batches]
+
+
 def _not_serving(context: StepContext, balancers: dict[str, Balancer], masters: Sequence[Host]) -> Failures:
+    """Check in parallel that each load balancer serves ``masters``; return the failures."""
     results = run_each(balancers, lambda name: must_serve(context, balancers[name], masters), at_once=len(balancers))
     return {name: error.message for name, error in results.items() if error}
 
@@ -180,12 +208,12 @@ class RemoveFromLoadBalancers:
             return
         leaving = context.plan.leaving
         # Another leaving master that is stopped is added by its own rollback, if it has one.
-        away = {each.name for each in leaving if each.name != host.name and not is_ready(context, each)}
+        away = {master.name for master in leaving if master.name != host.name and not is_ready(context, master)}
         masters = [*without(context.masters, {host.name, *away}), host]
         # The load balancer on a leaving master was not updated, so it is usually right.
-        own = {each.name for each in leaving}
-        read_backends(context, own)
-        stayers = reachable_balancers(context, own)
+        leaving_names = {master.name for master in leaving}
+        read_backends(context, leaving_names)
+        stayers = reachable_balancers(context, leaving_names)
         others = {balancer.name for balancer in stayers} | away
         set_backends(context, [*stayers, *_outdated(context, masters, others)], masters, [])
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
@@ -37,54 +38,81 @@ _NODES_AT_ONCE = 12
 
 def report(context: RunContext, names: Sequence[str], *, were_tainted: bool = False) -> None:
     """Warn of the pods that are not Ready on the nodes ``names``; wait only for pods that the taint has kept off."""
-    found: dict[str, list[UnreadyPod]] = {}
-
-    def is_starting() -> bool:
-        found.update(_read(context.kube, running, names))
-        return any(not pod.failed and pod.daemonset in kept_off for pods in found.values() for pod in pods)
+    unready: dict[str, list[UnreadyPod]] = {}
 
     try:
         running = daemonsets.running(context.kube)
-        kept_off = {each.template.key for each in running if not tolerates(each.template, startup_taint.TAINT)}
-        wait_while(context.clock, is_starting, timeout=UNTAINTED_SECONDS if were_tainted else 0, every=0.5)
+        templates = [daemonset.template for daemonset in running]
+        kept_off = {template.key for template in templates if not tolerates(template, startup_taint.TAINT)}
+
+        def is_starting() -> bool:
+            """Read the pods again; return whether one that the taint has kept off is still starting."""
+            unready.update(_read_unready(context.kube, running, names))
+            pods = chain.from_iterable(unready.values())
+            return any(not pod.failed and pod.daemonset in kept_off for pod in pods)
+
+        timeout = UNTAINTED_SECONDS if were_tainted else 0
+        wait_while(context.clock, is_starting, timeout=timeout, every=0.5)
     except ScalerError as e:
         context.warn(f"the pods of DaemonSets are not checked on {shown(host_list(names))}: {e.message}")
-    for name, pods in found.items():
-        for pod in (each for each in pods if each.failed):
-            see = f"scaler kubectl -- -n {pod.namespace} describe pod {pod.name}"
-            context.warn(f"{name}: {_describe(pod)}; see: {see}")
-        if starting := [pod.daemonset for pod in pods if not pod.failed]:
-            see = f"scaler kubectl -- get pods -A --field-selector spec.nodeName={name}"
-            context.warn(f"{name}: DaemonSets are still starting: {', '.join(starting)}; see: {see}")
+    for name, pods in unready.items():
+        _warn_of_pods(context, name, pods)
+
+
+def _warn_of_pods(context: RunContext, name: str, pods: Sequence[UnreadyPod]) -> None:
+    """Warn of each failed pod on the node ``name``, and once of all pods that are still starting there."""
+    for pod in pods:
+        if pod.failed:
+            command = f"scaler kubectl -- -n {pod.namespace} describe pod {pod.name}"
+            context.warn(f"{name}: {_describe(pod)}; see: {command}")
+    starting = [pod.daemonset for pod in pods if not pod.failed]
+    if starting:
+        command = f"scaler kubectl -- get pods -A --field-selector spec.nodeName={name}"
+        context.warn(f"{name}: DaemonSets are still starting: {', '.join(starting)}; see: {command}")
 
 
 def require(context: RunContext, names: Sequence[str]) -> Failures:
     """Wait until the pods stay Ready on the nodes ``names``; return the other nodes, with reasons and next steps."""
-    found: dict[str, list[UnreadyPod]] = {}
-    ready_since: dict[str, float] = {}
-    first_failure: dict[str, float] = {}
-    pending = list(names)
-
-    def is_settled(name: str) -> bool:
-        now = context.clock.monotonic()
-        if not found[name]:
-            return now - ready_since.setdefault(name, now) >= STABLE_SECONDS
-        ready_since.pop(name, None)
-        failed = any(pod.failed for pod in found[name])
-        return failed and now - first_failure.setdefault(name, now) >= scaled(RETRY_SECONDS)
-
-    def unsettled() -> list[str]:
-        found.update(_read(context.kube, running, pending))
-        pending[:] = [name for name in pending if not is_settled(name)]
-        return pending
-
+    if not names:
+        return {}
+    wait = _PodWait(context, names)
     try:
-        if names and (running := daemonsets.running(context.kube)):
+        if running := daemonsets.running(context.kube):
             context.say("waiting for the pods of DaemonSets")
-            wait_while(context.clock, unsettled, timeout=START_SECONDS, every=1.0)
+            wait_while(context.clock, lambda: wait.poll(running), timeout=START_SECONDS, every=1.0)
     except ScalerError as e:
-        return _failures(found) | dict.fromkeys(pending, f"the pods of DaemonSets are not checked: {e.message}")
-    return _failures(found)
+        unchecked = dict.fromkeys(wait.pending, f"the pods of DaemonSets are not checked: {e.message}")
+        return _failures(wait.unready) | unchecked
+    return _failures(wait.unready)
+
+
+class _PodWait:
+    """Track the ``unready`` pods of DaemonSets by node; the ``pending`` nodes have neither passed nor failed."""
+
+    def __init__(self, context: RunContext, names: Sequence[str]) -> None:
+        self._context = context
+        self.pending = list(names)
+        self.unready: dict[str, list[UnreadyPod]] = {}
+        self._ready_since: dict[str, float] = {}
+        self._first_failure: dict[str, float] = {}
+
+    def poll(self, running: Sequence[SiteDaemonSet]) -> list[str]:
+        """Read the pods of the ``running`` DaemonSets again; return the nodes that are still pending."""
+        self.unready |= _read_unready(self._context.kube, running, self.pending)
+        self.pending = [name for name in self.pending if not self._is_settled(name)]
+        return self.pending
+
+    def _is_settled(self, name: str) -> bool:
+        """Return whether the node's pods have stayed Ready, or one still fails after the kubelet's retries."""
+        now = self._context.clock.monotonic()
+        if not self.unready[name]:
+            ready_since = self._ready_since.setdefault(name, now)
+            return now - ready_since >= STABLE_SECONDS
+        self._ready_since.pop(name, None)
+        if not any(pod.failed for pod in self.unready[name]):
+            return False
+        first_failure = self._first_failure.setdefault(name, now)
+        return now - first_failure >= scaled(RETRY_SECONDS)
 
 
 def hold_failing(context: RunContext, names: Sequence[str]) -> Failures:
@@ -103,29 +131,35 @@ def hold_failing(context: RunContext, names: Sequence[str]) -> Failures:
 
 
 def _untaint(kube: Kube, name: str) -> None:
+    """Remove the startup taint from the Node ``name``, if that exists."""
     if node := kube.find(resources.NODES, name):
         kube.untaint(node, STARTUP_TAINT)
 
 
-def _read(kube: Kube, running: Sequence[SiteDaemonSet], names: Sequence[str]) -> dict[str, list[UnreadyPod]]:
+def _read_unready(kube: Kube, running: Sequence[SiteDaemonSet], names: Sequence[str]) -> dict[str, list[UnreadyPod]]:
+    """Return, by node, the pods of the ``running`` DaemonSets that are not Ready; raises the first error."""
     if not (running and names):
         return {}
     by_name = {node.name: node for node in nodes(kube, names)}
-    results = run_each(by_name, lambda n: daemonsets.unready_pods(kube, running, by_name[n]), at_once=_NODES_AT_ONCE)
-    found = {}
+    results = run_each(
+        by_name, lambda name: daemonsets.unready_pods(kube, running, by_name[name]), at_once=_NODES_AT_ONCE
+    )
+    unready = {}
     for name in names:
         result = results.get(name, ScalerError(f"the Node {name} was deleted"))
         if isinstance(result, ScalerError):
             raise result
-        found[name] = result
-    return found
+        unready[name] = result
+    return unready
 
 
-def _failures(found: dict[str, list[UnreadyPod]]) -> Failures:
+def _failures(unready: dict[str, list[UnreadyPod]]) -> Failures:
+    """Return the failure of each node with ``unready`` pods: their states, and how to restart the failed ones."""
     failures = {}
-    for name, pods in found.items():
+    for name, pods in unready.items():
         reasons = [_describe(pod) for pod in pods]
-        for pod in (each for each in pods if each.failed):
+        failed_pods = [pod for pod in pods if pod.failed]
+        for pod in failed_pods:
             # The kubelet waits up to five minutes before its next attempt.
             delete = f"scaler kubectl -- -n {pod.namespace} delete pod {pod.name} --ignore-not-found"
             reasons.append(f"once that is fixed, restart the pod: {delete}")

@@ -43,14 +43,16 @@ class InstallNode:
         installer = node_installer(context.plan)
         send_ahead.start_for_nodes(context, hosts)
         # Some variables of a dual-stack node are read from its host.
-        found = on_each(hosts, lambda host: installer.variables(context, host, hosts))
-        failures = {name: each.with_hint for name, each in found.items() if isinstance(each, ScalerError)}
+        results = on_each(hosts, lambda host: installer.variables(context, host, hosts))
+        failures: Failures = {}
+        variables = {}
+        for host in hosts:
+            result = results[host.name]
+            if isinstance(result, ScalerError):
+                failures[host.name] = result.with_hint
+            else:
+                variables[host.name] = result | {"scaler_claim": _claim(context, host)}
         ready = without(hosts, failures)
-        variables = {
-            host.name: own | {"scaler_claim": _claim(context, host)}
-            for host in ready
-            if not isinstance(own := found[host.name], ScalerError)
-        }
         failures |= send_ahead.install(context, installer.playbook, "workers", ready, variables)
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.
@@ -74,11 +76,13 @@ def _was_installed_before(context: StepContext, host: Host) -> bool:
     with suppress(ValueError):
         receipt = json.loads(result.out)
         first_run = receipt.get("first_run") or receipt.get("claim", {}).get("run", "")
-    return not context.is_ours(first_run, host.name) if first_run else host.name in context.plan.rejoins
+    if first_run:
+        return not context.is_ours(first_run, host.name)
+    return host.name in context.plan.rejoins
 
 
 def _claim(context: StepContext, host: Host) -> dict[str, str]:
-    """Return what the receipt on ``host`` says about whose node it is."""
+    """Return the owner to record in the receipt on ``host``: cluster, node, run, and the digest of the CA."""
     ca = sha256(context.secrets(host.name) / "ca.crt")
     return {"cluster": context.cluster.name, "node": host.name, "run": context.run, "ca": ca}
 

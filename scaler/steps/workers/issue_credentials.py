@@ -20,10 +20,12 @@ if TYPE_CHECKING:
 
 class _Issue:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
         del settings
         return node_installer(plan).describe_credentials()
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Delete the hosts' old bootstrap tokens, and let the installer issue their credentials."""
         for host in hosts:
             # This run cannot use the token of an earlier run that ended before the host joined.
             delete_token(context, host.name)
@@ -50,7 +52,8 @@ class IssueCredentials(_Issue):
 def delete_token(context: StepContext, host: str) -> None:
     """Delete the bootstrap token of ``host``, if there is one."""
     if host in context[TOKEN_IDS]:
-        context.kube.delete(resources.SECRETS, [f"bootstrap-token-{context[TOKEN_IDS][host]}"], namespace="kube-system")
+        token_id = context[TOKEN_IDS][host]
+        context.kube.delete(resources.SECRETS, [f"bootstrap-token-{token_id}"], namespace="kube-system")
 
 
 def delete_used_token(context: StepContext, host: str) -> None:

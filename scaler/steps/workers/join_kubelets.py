@@ -11,7 +11,6 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.parallel import Threads
-from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_GROUP, TOKEN_IDS, NoCertificateError
@@ -33,6 +32,7 @@ if TYPE_CHECKING:
 
 JOIN_SECONDS = 120.0
 PROBE_EVERY = 5.0
+_INSPECTED_AT_ONCE = 50
 # The kubelet reports its heartbeat in whole seconds of the host's clock, for which preflight allows 2 s of difference.
 CLOCK_SLACK = 3.0
 
@@ -46,28 +46,27 @@ class JoinKubelets:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        approval = "Approve the kubelet's certificate requests, if they have only this node's name and addresses."
-        return [*([approval] if node_installer(plan).sends_requests else []), "Wait until the node is Ready."]
+        lines = []
+        if node_installer(plan).sends_requests:
+            lines.append(
+                "Approve the kubelet's certificate requests, if they have only this node's name and addresses."
+            )
+        lines.append("Wait until the node is Ready.")
+        return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Watch certificate requests and nodes until every host has joined or failed."""
-        installer, watcher = node_installer(context.plan), Watcher(context.kube, context.clock)
+        installer = node_installer(context.plan)
+        watcher = Watcher(context.kube, context.clock)
+        # Each host has one thread that starts its kubelet, and one that checks that it is reachable.
         with Threads(len(hosts) * 2) as pool:
             joins = [_Join(context, installer, host, pool) for host in hosts]
             for join in joins:
-                join.start.add_done_callback(watcher.wake)
-            for join in watcher.wait_while(lambda: _advance(context, watcher, joins), timeout=JOIN_SECONDS):
-                join.failure = f"not Ready after {limit_text(JOIN_SECONDS)}: {join.why}"
-                with suppress(ScalerError):
-                    join.failure = "\n".join([join.failure, *agent_problems(context.kube, join.host.name)])
+                join.kubelet_start.add_done_callback(watcher.wake)
+            watcher.wait_while(lambda: _advance(context, watcher, joins), timeout=JOIN_SECONDS)
             for host in hosts:
                 delete_used_token(context, host.name)
-            failures = {join.host.name: join.failure for join in joins if join.failure}
-            logs = on_each(
-                [host for host in hosts if host.name in failures],
-                lambda host: failing_units(context, host) or log_excerpt(context, host, "kubelet.service"),
-            )
-        return {name: why + (log if isinstance(log := logs[name], str) else "") for name, why in failures.items()}
+            return _explain_failures(context, joins)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Do nothing: the undo of ``worker_installed`` removes keys and certificates."""
@@ -79,54 +78,86 @@ class _Join:
     def __init__(self, context: StepContext, installer: NodeInstaller, host: Host, pool: Threads) -> None:
         self.host = host
         self.failure = ""
-        self.request = ""
-        self.serves = False
+        self.request_problem = ""
+        self.has_serving_certificate = False
         # The requests for a serving certificate that were seen without one; earlier nodes of this name had others.
-        self.serving_requests: set[str] = set()
-        self._context, self._installer, self._pool = context, installer, pool
+        self._serving_requests: set[str] = set()
+        self._context = context
+        self._installer = installer
+        self._pool = pool
         self._report = "its kubelet has not reported"
-        self._since = installer.earliest_heartbeat(context.clock)
+        self._earliest_heartbeat = installer.earliest_heartbeat(context.clock)
         self._ready = False
         self._probe: Future[object] | None = None
         self._probed_at = context.clock.monotonic()
-        self.start = pool.submit(installer.start_kubelet, context, host)
+        self.kubelet_start = pool.submit(installer.start_kubelet, context, host)
 
     @cached_property
     def expected(self) -> Expected:
         """Return what the kubelet's certificate requests may contain."""
-        name, addresses = self.host.name, self._installer.addresses(self._context, self.host)
-        return Expected(name, self._context[TOKEN_IDS].get(name, ""), TOKEN_GROUP, frozenset({name}), addresses)
+        name = self.host.name
+        addresses = self._installer.addresses(self._context, self.host)
+        token_id = self._context[TOKEN_IDS].get(name, "")
+        dns_names = frozenset({name})
+        return Expected(name, token_id, TOKEN_GROUP, dns_names, addresses)
 
     @property
     def waiting(self) -> bool:
         """Return whether the host has neither joined nor failed."""
-        return not self.failure and not (self.serves and self._ready)
+        has_joined = self.has_serving_certificate and self._ready
+        return not has_joined and not self.failure
 
     @property
     def why(self) -> str:
         """Return why the host has not joined: the state of its request, and what the kubelet reports."""
-        return "; ".join(part for part in (self.request, self._report) if part)
+        return "; ".join(part for part in (self.request_problem, self._report) if part)
 
     def inspect(self, node: Node | None) -> None:
         """Update the state of the join from the current Node."""
         now = self._context.clock.monotonic()
-        if self.start.done():
-            error = self.start.exception()
+        if self.kubelet_start.done():
+            error = self.kubelet_start.exception()
             if error:
-                why = f": {self.why}" if isinstance(error, NoCertificateError) else ""
-                self.failure = f"{error.message}{why}" if isinstance(error, ScalerError) else repr(error)
+                self.failure = self._describe_start_error(error)
                 return
             # After an incomplete earlier join, the kubelet has its serving certificate and does not request another.
-            self.serves = self.serves or self.start.result()
-            self._ready = node is not None and self._reports_ready(node)
+            if self.kubelet_start.result():
+                self.has_serving_certificate = True
+            self._ready = False
+            if node is not None:
+                self._report = node.why_not_ready
+                self.failure = self._installer.address_error(self.host, node)
+                self._ready = self._reports_ready(node)
             observe(self._context, self.host.name, node if self._ready else None)
         self._check_reachable(now)
 
+    def _describe_start_error(self, error: BaseException) -> str:
+        """Return the reason for a kubelet that did not start; without a certificate, with the state of its request."""
+        if isinstance(error, NoCertificateError):
+            return f"{error.message}: {self.why}"
+        if isinstance(error, ScalerError):
+            return error.message
+        return repr(error)
+
     def _reports_ready(self, node: Node) -> bool:
-        self._report = node.why_not_ready
-        self.failure = self._installer.address_error(self.host, node)
-        heartbeat = node.heartbeat
-        return node.ready and heartbeat is not None and heartbeat.timestamp() >= self._since - CLOCK_SLACK
+        """Return whether the Node is Ready, with a heartbeat that is recent enough to be from this join."""
+        if not node.ready or node.heartbeat is None:
+            return False
+        return node.heartbeat.timestamp() >= self._earliest_heartbeat - CLOCK_SLACK
+
+    def review(self, csr: Csr) -> bool:
+        """Record the state of one of the kubelet's certificate requests; return whether to approve it now."""
+        name = csr.metadata.name
+        if csr.status.certificate:
+            if name in self._serving_requests:
+                self.has_serving_certificate = True
+            return False
+        if csr.spec.signer == SERVING_SIGNER:
+            self._serving_requests.add(name)
+        why = _why_unsigned(csr, self.expected)
+        if why is not None:
+            self.request_problem = f"its request {name} {why}"
+        return why is None
 
     def _check_reachable(self, now: float) -> None:
         """Check every few seconds that the host is reachable, so that a lost host fails before the deadline."""
@@ -150,35 +181,57 @@ def _advance(context: StepContext, watcher: Watcher, joins: Sequence[_Join]) -> 
     return [join for join in waiting if join.waiting]
 
 
+def _explain_failures(context: StepContext, joins: Sequence[_Join]) -> Failures:
+    """Return the reason for each host that has failed or is still waiting; the hosts are inspected in parallel."""
+    failed = [join for join in joins if join.failure or join.waiting]
+    with Threads(_INSPECTED_AT_ONCE) as pool:
+        reasons = {join.host.name: pool.submit(_explain_failure, context, join) for join in failed}
+    return {name: reason.result() for name, reason in reasons.items()}
+
+
+def _explain_failure(context: StepContext, join: _Join) -> str:
+    """Return why the host has not joined, with the details that the API and its logs give, if they can be read."""
+    reason = join.failure
+    if not reason:
+        reason = f"not Ready after {limit_text(JOIN_SECONDS)}: {join.why}"
+        with suppress(ScalerError):
+            for problem in agent_problems(context.kube, join.host.name):
+                reason += f"\n{problem}"
+    with suppress(ScalerError):
+        reason += failing_units(context, join.host) or log_excerpt(context, join.host, "kubelet.service")
+    return reason
+
+
 def _approve_requests(context: StepContext, watcher: Watcher, waiting: Sequence[_Join]) -> None:
     """Approve the pending requests that match the waiting hosts exactly."""
     by_user: dict[str, _Join] = {}
     for join in waiting:
-        join.request = ""
-        name = join.host.name
-        by_user |= dict.fromkeys([f"system:node:{name}", f"system:bootstrap:{context[TOKEN_IDS].get(name, '')}"], join)
-    matching: list[str] = []
-    for csr in (Csr.model_validate(x) for x in watcher.get(resources.CSRS) if x["spec"].get("username") in by_user):
-        join, name = by_user[csr.spec.username], csr.metadata.name
-        if csr.status.certificate:
-            join.serves = join.serves or name in join.serving_requests
+        join.request_problem = ""
+        # A kubelet sends its first request with its bootstrap token, and later ones as its node.
+        token_id = context[TOKEN_IDS].get(join.host.name, "")
+        by_user[f"system:bootstrap:{token_id}"] = join
+        by_user[f"system:node:{join.host.name}"] = join
+    to_approve = []
+    for body in watcher.get(resources.CSRS):
+        sender = by_user.get(body["spec"].get("username"))
+        if sender is None:
             continue
-        if csr.spec.signer == SERVING_SIGNER:
-            join.serving_requests.add(name)
-        if (why := _why_unsigned(csr, join.expected)) is None:
-            matching.append(name)
-        else:
-            join.request = f"its request {name} {why}"
-    context.kube.approve(matching)
+        csr = Csr.model_validate(body)
+        if sender.review(csr):
+            to_approve.append(csr.metadata.name)
+    context.kube.approve(to_approve)
 
 
 def _why_unsigned(csr: Csr, expected: Expected) -> str | None:
-    """Return why a request has no certificate: why it must not be approved, or its conditions; None if it may be."""
+    """Return why a request has no certificate; None if it is valid and only waits for approval."""
     if csr.pending:
         why = refusal(csr, expected)
-        return why and f"is not approved: {why}"
-    text = ", ".join(f"{c.type}: {c.message}" if c.message else c.type for c in csr.status.conditions)
-    return f"has no certificate, its state is {text}"
+        return None if why is None else f"is not approved: {why}"
+    states = []
+    for condition in csr.status.conditions:
+        detail = f": {condition.message}" if condition.message else ""
+        states.append(condition.type + detail)
+    return f"has no certificate, its state is {', '.join(states)}"
 
 
 JOIN_KUBELETS = JoinKubelets()

@@ -26,11 +26,14 @@ _DENIED_FOR = timedelta(days=366)
 
 def keep_out(context: StepContext, hosts: Sequence[Host]) -> None:
     """Deny the kubelets of ``hosts`` their Nodes and new certificates; if the API refuses that, only warn."""
-    cluster, kube = context.cluster, context.kube
-    members = {host.name for host in (*cluster.masters, *cluster.workers)} - {host.name for host in context.plan.hosts}
+    cluster = context.cluster
+    kube = context.kube
+    members = {host.name for host in (*cluster.masters, *cluster.workers)}
+    members -= {host.name for host in context.plan.hosts}
     try:
         means = node_access.read_means(kube)
-        node_access.deny(kube, means, [_identify(context, means, host) for host in hosts], members=members)
+        removed_nodes = [_identify(context, means, host) for host in hosts]
+        node_access.deny(kube, means, removed_nodes, members=members)
     except KubeError as e:
         names = ", ".join(host.name for host in hosts)
         context.warn(f"{names}: its certificate may still create its Node, and be renewed: {e.message}")
@@ -39,20 +42,33 @@ def keep_out(context: StepContext, hosts: Sequence[Host]) -> None:
 
 
 def _identify(context: StepContext, means: Means, host: Host) -> RemovedNode:
-    name, plan = host.name, context.plan
+    """Return how the API recognises the removed node, as its ``means`` allow: by name, machine ID or certificates."""
+    name = host.name
+    plan = context.plan
     if means.names:
-        flags = (each.variables.get("kube_controller_manager_extra_args") for each in context.cluster.masters)
-        other_duration = any("signing-duration" in flag for each in flags if isinstance(each, dict) for flag in each)
-        return RemovedNode(name, None if other_duration else context.clock.now() + _DENIED_FOR)
+        if _has_custom_signing_duration(context.cluster.masters):
+            # The lifetime of the node's certificate is unknown, so the denial has no end.
+            return RemovedNode(name)
+        return RemovedNode(name, context.clock.now() + _DENIED_FOR)
     if name in plan.dead:
         return RemovedNode(name, machine=recorded_identity(plan, name).machine_id)
     if not (means.fingerprints and plan.removes_from):
         return RemovedNode(name)
     try:
         parts = node_parts.inspect(context.ssh, host)
-        found = credentials.certificates_of(context.ssh, host, parts, f"system:node:{name}")
+        certificates = credentials.certificates_of(context.ssh, host, parts, f"system:node:{name}")
     except ScalerError as e:
         context.warn(f"a copy of {name}'s certificate can still create its Node: {e.message}")
         return RemovedNode(name)
-    until = max((each.not_valid_after_utc for each in found), default=None)
-    return RemovedNode(name, until, sorted(each.fingerprint(hashes.SHA256()).hex() for each in found))
+    until = max((certificate.not_valid_after_utc for certificate in certificates), default=None)
+    fingerprints = sorted(certificate.fingerprint(hashes.SHA256()).hex() for certificate in certificates)
+    return RemovedNode(name, until, fingerprints)
+
+
+def _has_custom_signing_duration(masters: Sequence[Host]) -> bool:
+    """Return whether the inventory sets the lifetime of the certificates that any controller manager signs."""
+    for master in masters:
+        flags = master.variables.get("kube_controller_manager_extra_args")
+        if isinstance(flags, dict) and any("signing-duration" in flag for flag in flags):
+            return True
+    return False

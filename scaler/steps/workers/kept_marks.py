@@ -31,10 +31,12 @@ def to_keep(cluster: Cluster, state: ClusterState, hosts: Iterable[Host]) -> dic
     kept = {}
     for host in hosts:
         if node := state.node(host.name):
-            has, given = node_marks.marks_of(node), cluster.carried_by(host)
-            labels = {key: value for key, value in has.labels.items() if key not in given.labels}
-            taints = tuple(each for each in has.taints if all(each.key != other.key for other in given.taints))
-            kept[host.name] = Marks(labels=labels, taints=taints, annotations=has.annotations)
+            current = node_marks.marks_of(node)
+            given = cluster.carried_by(host)
+            labels = {key: value for key, value in current.labels.items() if key not in given.labels}
+            given_keys = {taint.key for taint in given.taints}
+            taints = tuple(taint for taint in current.taints if taint.key not in given_keys)
+            kept[host.name] = Marks(labels=labels, taints=taints, annotations=current.annotations)
     return {name: marks for name, marks in kept.items() if marks.words}
 
 
@@ -54,22 +56,30 @@ def keep(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
 
 
 def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
-    """Return what is stored for ``hosts``."""
-    names, found = {_name(host): host.name for host in hosts}, {}
-    for each in kube.get(resources.CONFIG_MAPS, names, namespace=_NAMESPACE) if names else ():
-        name = each["metadata"]["name"]
+    """Return the labels, taints and annotations that are stored for ``hosts``, by host."""
+    if not hosts:
+        return {}
+    host_by_config_map = {_name(host): host.name for host in hosts}
+    marks = {}
+    for config_map in kube.get(resources.CONFIG_MAPS, host_by_config_map, namespace=_NAMESPACE):
+        name = config_map["metadata"]["name"]
+        text = config_map.get("data", {}).get(_KEY, "{}")
         try:
-            found[names[name]] = Marks.model_validate_json(each.get("data", {}).get(_KEY, "{}"))
+            marks[host_by_config_map[name]] = Marks.model_validate_json(text)
         except ValidationError as e:
             raise input_error(f"ConfigMap {_NAMESPACE}/{name}", e) from e
-    return found
+    return marks
 
 
 def forget(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
-    """Delete what is stored for those of ``hosts`` that have ``marks``."""
-    kube.delete(resources.CONFIG_MAPS, [_name(host) for host in hosts if host.name in marks], namespace=_NAMESPACE)
+    """Delete the ConfigMap of each of the ``hosts`` that has ``marks``."""
+    names = [_name(host) for host in hosts if host.name in marks]
+    kube.delete(resources.CONFIG_MAPS, names, namespace=_NAMESPACE)
 
 
 def _name(host: Host) -> str:
     """Return the name of the ConfigMap; a host with the same name and another address is another machine."""
-    return f"scaler-standby-{host.name[:200].rstrip('.')}-{hashlib.sha256(host.address.encode()).hexdigest()[:6]}"
+    # A ConfigMap's name has at most 253 characters, and no hyphen after a dot.
+    short_name = host.name[:200].rstrip(".")
+    address_digest = hashlib.sha256(host.address.encode()).hexdigest()[:6]
+    return f"scaler-standby-{short_name}-{address_digest}"

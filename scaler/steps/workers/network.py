@@ -11,7 +11,7 @@ from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.steps.base import NoUndo
+from scaler.steps.base import NoUndo, without
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -29,11 +29,12 @@ def _clients(context: StepContext) -> CniClients:
 def pod_networks(context: StepContext) -> list[str]:
     """Return the networks of the pods: ``pod_cidr``, and those in the CNI's own objects."""
     settings = context.cluster.settings
-    found = set(settings.pod_networks)
+    networks = set(settings.pod_networks)
     # A host is also reset while the API is unreachable.
     with suppress(ScalerError):
-        found.update(cni.driver_for(settings.cni).read(_clients(context)).cidrs)
-    return sorted(found)
+        driver = cni.driver_for(settings.cni)
+        networks.update(driver.read(_clients(context)).cidrs)
+    return sorted(networks)
 
 
 READY_SECONDS = 60.0
@@ -54,34 +55,45 @@ class JoinNetwork:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Create missing objects, then wait until the CNI is ready on every node."""
-        clock, driver, clients = context.clock, cni.driver_for(context.cluster.settings.cni), _clients(context)
+        driver = cni.driver_for(context.cluster.settings.cni)
+        clients = _clients(context)
         # The API may be unreachable for a moment, for example because the VIP moves.
         join = partial(driver.join, clients, hosts)
-        failures = retry(clock, join, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
-        waiting = [host for host in hosts if host.name not in failures]
-        started = clock.monotonic()
-        lacking: dict[str, Lacking] = {}
-
-        def must_wait() -> bool:
-            lacking.clear()
-            try:
-                lacking.update(driver.lacking(clients, waiting))
-            except UnreachableError as e:
-                lacking.update({host.name: Lacking(e.message) for host in waiting})
-            return any(each.fatal or clock.monotonic() - started < scaled(OTHERS_SECONDS) for each in lacking.values())
-
-        wait_while(clock, must_wait, timeout=READY_SECONDS, every=0.5)
-        for name, each in lacking.items():
-            if each.fatal:
-                failures[name] = f"timed out after {limit_text(READY_SECONDS)}: {each.why}"
+        failures = retry(context.clock, join, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
+        problems = _wait_for_network(context, clients, without(hosts, failures))
+        for name, problem in problems.items():
+            if problem.fatal:
+                failures[name] = f"timed out after {limit_text(READY_SECONDS)}: {problem.why}"
             else:
-                context.say(f"{name}: {each.why}")
+                context.say(f"{name}: {problem.why}")
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the objects that were created for the host; what is stored on its Node is deleted with the Node."""
         if not context.was_member(host):
             cni.driver_for(context.cluster.settings.cni).unjoin(_clients(context), host)
+
+
+def _wait_for_network(context: StepContext, clients: CniClients, hosts: Sequence[Host]) -> dict[str, Lacking]:
+    """Wait until the CNI is ready on ``hosts``; return the problems that remain, by host."""
+    driver = cni.driver_for(context.cluster.settings.cni)
+    started = context.clock.monotonic()
+    problems: dict[str, Lacking] = {}
+
+    def must_wait() -> bool:
+        """Read the problems again; one that is not fatal is awaited only for OTHERS_SECONDS."""
+        nonlocal problems
+        try:
+            problems = driver.lacking(clients, hosts)
+        except UnreachableError as e:
+            problems = {host.name: Lacking(e.message) for host in hosts}
+        if any(problem.fatal for problem in problems.values()):
+            return True
+        waited = context.clock.monotonic() - started
+        return bool(problems) and waited < scaled(OTHERS_SECONDS)
+
+    wait_while(context.clock, must_wait, timeout=READY_SECONDS, every=0.5)
+    return problems
 
 
 JOIN_NETWORK = JoinNetwork()

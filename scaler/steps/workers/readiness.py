@@ -24,9 +24,10 @@ _READY_SINCE = RunState[dict[str, tuple[float, datetime | None]]](lambda _: {})
 
 
 def watched_nodes(watcher: Watcher, names: Sequence[str]) -> dict[str, Node]:
-    """Return those of the Nodes called ``names`` that exist, by name."""
-    found = watcher.get(resources.NODES, names, labels=f"{HOSTNAME} in ({','.join(names)})")
-    return {node.name: node for node in map(Node.model_validate, found)}
+    """Return the existing Nodes among ``names``, by name."""
+    selector = f"{HOSTNAME} in ({','.join(names)})"
+    nodes = [Node.model_validate(body) for body in watcher.get(resources.NODES, names, labels=selector)]
+    return {node.name: node for node in nodes}
 
 
 def observe(context: StepContext, name: str, node: Node | None) -> float:
@@ -35,25 +36,33 @@ def observe(context: StepContext, name: str, node: Node | None) -> float:
         context[_READY_SINCE].pop(name, None)
         return 0.0
     now = context.clock.monotonic()
-    # The time of the transition also shows an interruption between two observations.
-    if name not in context[_READY_SINCE] or context[_READY_SINCE][name][1] != node.ready_changed:
-        context[_READY_SINCE][name] = now, node.ready_changed
-    return now - context[_READY_SINCE][name][0]
+    first_seen, transition = context[_READY_SINCE].get(name, (now, node.ready_changed))
+    if transition != node.ready_changed:
+        # The Node was not Ready at some time between two observations.
+        first_seen = now
+    context[_READY_SINCE][name] = (first_seen, node.ready_changed)
+    return now - first_seen
 
 
 def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
-    """Wait until each Node has been Ready for some seconds since it was first seen to be; return those that are not."""
-    watcher, unstable = Watcher(context.kube, context.clock), dict.fromkeys(names, "it is not Ready")
+    """Wait until each Node has been Ready for STABLE_SECONDS without an interruption; return the failures."""
+    if not names:
+        return {}
+    watcher = Watcher(context.kube, context.clock)
+    unstable = dict.fromkeys(names, "it is not Ready")
 
     def pending() -> Failures:
-        found = watched_nodes(watcher, names)
+        """Read the Nodes again; return the ones that are not stable yet, with the reasons."""
+        nodes = watched_nodes(watcher, names)
         for name in list(unstable):
-            node = found.get(name)
+            node = nodes.get(name)
             if observe(context, name, node) >= STABLE_SECONDS:
                 del unstable[name]
-            elif node is None or not node.ready:
-                unstable[name] = node.why_not_ready if node else "its Node is deleted"
+            elif node is None:
+                unstable[name] = "its Node is deleted"
+            elif not node.ready:
+                unstable[name] = node.why_not_ready
         return unstable
 
-    left = watcher.wait_while(pending, timeout=WAIT_SECONDS, every=0.1) if names else {}
-    return {name: f"it does not stay Ready within {limit_text(WAIT_SECONDS)}: {why}" for name, why in left.items()}
+    reasons = watcher.wait_while(pending, timeout=WAIT_SECONDS, every=0.1)
+    return {name: f"it does not stay Ready within {limit_text(WAIT_SECONDS)}: {why}" for name, why in reasons.items()}

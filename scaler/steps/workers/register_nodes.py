@@ -21,6 +21,7 @@ from scaler.model.state import Node
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps import send_ahead
+from scaler.steps.base import without
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.workers import startup_taint
 from scaler.steps.workers.keep_out import keep_out
@@ -57,73 +58,102 @@ class RegisterNodes:
         if plan.rejoins:
             lines.append("Keep a Node that exists: cordon it, and give a master's Node its role and taints.")
         for host in plan.hosts:
-            words = _marks(plan, settings, host).words
-            lines += [f"Set on the Node {host.name}: {', '.join(words)}."] if words else []
+            if words := _marks(plan, settings, host).words:
+                lines.append(f"Set on the Node {host.name}: {', '.join(words)}.")
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Create missing Nodes, cordon those that an earlier run left, and wait for the pod CIDRs."""
         names = [host.name for host in hosts]
-        found = nodes(context.kube, names)
-        existing = {node.name for node in found}
-        missing = [host for host in hosts if host.name not in existing]
+        existing = nodes(context.kube, names)
+        missing = without(hosts, {node.name for node in existing})
         # First the Nodes that bring their pod CIDRs, so that the controller manager gives these to no other.
         missing.sort(key=lambda host: not _kept_cidrs(context.plan, host))
         _kept_cidrs_must_be_free(context, missing)
-        send_ahead.start_for_nodes(context, [host for host in missing if host.name not in context.plan.rejoins])
-        for host in hosts:
-            if host.name in existing and host.name in context.plan.rejoins:
-                context.kube.retry_changed(partial(_take_over, context, host))
-        # A run that was killed may have left its smoke-test namespace. Its tokens expire by themselves.
-        runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in found} - {""}
-        context.kube.delete(resources.NAMESPACES, [verification_namespace(run) for run in sorted(runs)])
-        context.kube.annotate(existing, {RUN_ANNOTATION: context.run})
-        if not _runs_operator(context.plan, context.cluster.settings):
-            context.kube.cordon(node.name for node in found if not node.spec.unschedulable)
-        tainted = startup_taint.choose_nodes(context.kube, context.plan, context.say)
-        was_denied = node_access.admit(context.kube, names)
-        for host in missing:
-            # The webhook that kept a node out applies until the API server notices its deletion.
-            create = partial(context.kube.create, [_node(context, host, tainted=host.name in tainted)])
-            retry(context.clock, create, when=lambda e: was_denied and isinstance(e, WebhookError), attempts=5)
+        # The binaries are sent in the background while the next steps run.
+        send_ahead.start_for_nodes(context, without(missing, context.plan.rejoins))
+        _claim_existing_nodes(context, hosts, existing)
+        _create_nodes(context, missing, names)
         if not _needs_cidr(context.plan, context.cluster.settings):
             return {}
-        watcher = Watcher(context.kube, context.clock)
-        without = watcher.wait_while(lambda: _read_cidrs(context, watcher, names), timeout=CIDR_SECONDS)
-        why = (
-            f"no pod CIDR after {limit_text(CIDR_SECONDS)}: check for CIDRNotAvailable in the events "
-            "(scaler kubectl -- get events), and whether the controller manager runs"
-        )
-        return dict.fromkeys(without, why)
+        return _wait_for_cidrs(context, names)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the Node, if it has this run's annotation, its pending certificate requests, and what was sent.
 
         A Node that existed before the join stays, and is schedulable again if it was so then.
         """
-        found = nodes(context.kube, [host.name])
-        ours = [n.name for n in found if context.is_ours(n.metadata.annotations.get(RUN_ANNOTATION, ""), host.name)]
-        if ours and (before := found[0].metadata.annotations.get(BEFORE_ANNOTATION, ABSENT)) != ABSENT:
-            context.kube.uncordon(ours if before == SCHEDULABLE else ())
-            context.kube.annotate(ours, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
-            ours = []
-        context.kube.delete(resources.NODES, ours)
-        if ours or not found:
-            keep_out(context, [host])
-            token = context[TOKEN_IDS].get(host.name, "")
-            left = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and is_from(csr, host.name, token)]
-            context.kube.delete(resources.CSRS, left)
+        node = next(iter(nodes(context.kube, [host.name])), None)
+        if node is None:
+            _revoke_access(context, host)
+        elif context.is_ours(node.metadata.annotations.get(RUN_ANNOTATION, ""), host.name):
+            state_before = node.metadata.annotations.get(BEFORE_ANNOTATION, ABSENT)
+            if state_before == ABSENT:
+                context.kube.delete(resources.NODES, [node.name])
+                _revoke_access(context, host)
+            else:
+                if state_before == SCHEDULABLE:
+                    context.kube.uncordon([node.name])
+                context.kube.annotate([node.name], {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         send_ahead.undo(context, host)
 
 
+def _claim_existing_nodes(context: StepContext, hosts: Sequence[Host], existing: Sequence[Node]) -> None:
+    """Annotate the ``existing`` Nodes of ``hosts`` with this run, cordon them, and clean up after earlier runs."""
+    names = {node.name for node in existing}
+    for host in hosts:
+        if host.name in names and host.name in context.plan.rejoins:
+            context.kube.retry_changed(partial(_take_over, context, host))
+    # A run that was killed may have left its smoke-test namespace. Its tokens expire by themselves.
+    earlier_runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in existing}
+    namespaces = [verification_namespace(run) for run in sorted(earlier_runs) if run]
+    context.kube.delete(resources.NAMESPACES, namespaces)
+    context.kube.annotate(names, {RUN_ANNOTATION: context.run})
+    if not _runs_operator(context.plan, context.cluster.settings):
+        context.kube.cordon(node.name for node in existing if not node.spec.unschedulable)
+
+
+def _create_nodes(context: StepContext, missing: Sequence[Host], joining: Sequence[str]) -> None:
+    """Lift the denials that earlier removals left for the ``joining`` nodes, and create the ``missing`` Nodes."""
+    tainted = startup_taint.choose_nodes(context.kube, context.plan, context.say)
+    was_denied = node_access.admit(context.kube, joining)
+    for host in missing:
+        node = _build_node(context, host, tainted=host.name in tainted)
+        create = partial(context.kube.create, [node])
+        # The webhook that kept a node out applies until the API server notices its deletion.
+        retry(context.clock, create, when=lambda e: was_denied and isinstance(e, WebhookError), attempts=5)
+
+
+def _wait_for_cidrs(context: StepContext, names: Sequence[str]) -> Failures:
+    """Wait until the controller manager has given each Node a pod CIDR; return the Nodes that get none."""
+    watcher = Watcher(context.kube, context.clock)
+    without_cidr = watcher.wait_while(lambda: _read_cidrs(context, watcher, names), timeout=CIDR_SECONDS)
+    why = (
+        f"no pod CIDR after {limit_text(CIDR_SECONDS)}: check for CIDRNotAvailable in the events "
+        "(scaler kubectl -- get events), and whether the controller manager runs"
+    )
+    return dict.fromkeys(without_cidr, why)
+
+
+def _revoke_access(context: StepContext, host: Host) -> None:
+    """Deny the kubelet of ``host`` a new Node, and delete its pending certificate requests."""
+    keep_out(context, [host])
+    token = context[TOKEN_IDS].get(host.name, "")
+    pending = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and is_from(csr, host.name, token)]
+    context.kube.delete(resources.CSRS, pending)
+
+
 def _kept_cidrs(plan: Plan, host: Host) -> tuple[str, ...]:
+    """Return the pod CIDRs that a host which joins again keeps; none for a new host."""
     return plan.rejoins.get(host.name, Rejoin()).kept_cidrs
 
 
 def _kept_cidrs_must_be_free(context: StepContext, hosts: Sequence[Host]) -> None:
     """Raise StepError if a Node has got a host's pod CIDR since the plan; the API server would accept it twice."""
     kept = [cidr for host in hosts for cidr in _kept_cidrs(context.plan, host)]
-    for node in nodes(context.kube) if kept else ():
+    if not kept:
+        return
+    for node in nodes(context.kube):
         for cidr in node.spec.pod_cidrs:
             if overlaps(cidr, kept):
                 raise StepError(f"{node.name} has got the pod CIDR {cidr} meanwhile", hint="run the same command again")
@@ -137,24 +167,38 @@ def _take_over(context: StepContext, host: Host) -> None:
     node = Node.model_validate(body)
     annotations = {RUN_ANNOTATION: context.run, LEAVING_ANNOTATION: None}
     if RUN_ANNOTATION not in node.metadata.annotations:
+        # Only the first attempt records the state that a rollback restores.
         annotations[BEFORE_ANNOTATION] = CORDONED if context.plan.rejoins[host.name].stays_cordoned else SCHEDULABLE
     metadata = {"annotations": annotations, "resourceVersion": body["metadata"]["resourceVersion"]}
     spec: dict[str, Any] = {"unschedulable": True}
     if context.is_master(host) and not node.is_master:
-        # A master is in no pool.
-        of_pool = labels_and_taints(context.cluster.settings.pools, host.pool, None)
-        marks = _all_marks(context, host)
-        metadata["labels"] = dict.fromkeys(of_pool.labels) | marks.labels
-        replaced = {taint.key for taint in of_pool.taints} | {taint.key for taint in marks.taints}
-        spec["taints"] = [taint for taint in body["spec"].get("taints") or () if taint["key"] not in replaced]
-        spec["taints"] += [taint.model_dump(exclude_defaults=True) for taint in marks.taints]
+        metadata["labels"] = _labels_for_master(context, host)
+        spec["taints"] = _taints_for_master(context, host, body["spec"].get("taints") or ())
     context.kube.patch(resources.NODES, host.name, {"metadata": metadata, "spec": spec})
+
+
+def _labels_for_master(context: StepContext, host: Host) -> dict[str, str | None]:
+    """Return the patch for the labels of a worker that becomes a master; a master is in no pool."""
+    pool_labels = labels_and_taints(context.cluster.settings.pools, host.pool, None).labels
+    # In a patch, None deletes a label.
+    deletions = dict.fromkeys(pool_labels)
+    return {**deletions, **_all_marks(context, host).labels}
+
+
+def _taints_for_master(context: StepContext, host: Host, current: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the ``current`` taints of a worker that becomes a master, with a master's in place of its pool's."""
+    pool_taints = labels_and_taints(context.cluster.settings.pools, host.pool, None).taints
+    master_taints = _all_marks(context, host).taints
+    replaced_keys = {taint.key for taint in pool_taints} | {taint.key for taint in master_taints}
+    kept = [taint for taint in current if taint["key"] not in replaced_keys]
+    return kept + [taint.model_dump(exclude_defaults=True) for taint in master_taints]
 
 
 def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> list[str]:
     """Record the pod CIDRs of the Nodes; return those that have none yet."""
-    found = watched_nodes(watcher, names).values()
-    context[POD_CIDRS] |= {node.name: ",".join(node.spec.pod_cidrs) for node in found if node.spec.pod_cidr}
+    for node in watched_nodes(watcher, names).values():
+        if node.spec.pod_cidr:
+            context[POD_CIDRS][node.name] = ",".join(node.spec.pod_cidrs)
     return [name for name in names if name not in context[POD_CIDRS]]
 
 
@@ -164,34 +208,43 @@ def _runs_operator(plan: Plan, settings: Settings) -> bool:
 
 
 def _needs_cidr(plan: Plan, settings: Settings) -> bool:
+    """Return whether the CNI or the node's files need the Node's pod CIDR."""
     return cni.driver_for(settings.cni).needs_pod_cidr or node_installer(plan).uses_pod_cidr
 
 
 def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
-    """Return what the Node carries: the installer's, what it had before standby, and the inventory's; the last wins."""
-    own = labels_and_taints(settings.pools, host.pool if plan.adds_to == "workers" else None, host.failure_domain)
-    given = {"labels": own.labels, "taints": [taint.model_dump() for taint in own.taints]}
-    return node_installer(plan).marks | plan.marks.get(host.name, Marks()) | Marks.model_validate(given)
+    """Return the Node's labels, taints and annotations from three sources, of which the last wins."""
+    from_installer = node_installer(plan).marks
+    from_plan = plan.marks.get(host.name, Marks())
+    pool = host.pool if plan.adds_to == "workers" else None
+    configured = labels_and_taints(settings.pools, pool, host.failure_domain)
+    taints = [taint.model_dump() for taint in configured.taints]
+    from_inventory = Marks.model_validate({"labels": configured.labels, "taints": taints})
+    return from_installer | from_plan | from_inventory
 
 
 def _all_marks(context: StepContext, host: Host) -> Marks:
-    """Return ``_marks`` with those of a master, unless the plan has taken these from the other masters."""
-    plan, settings = context.plan, context.cluster.settings
+    """Return the Node's labels, taints and annotations, including the role of a master."""
+    plan = context.plan
+    settings = context.cluster.settings
     marks = _marks(plan, settings, host)
+    # A master's marks in the plan are from the other masters, and replace the default ones.
     if context.is_master(host) and host.name not in plan.marks:
         marks |= node_installer(plan).master_marks(settings)
     return marks
 
 
-def _node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
-    installer, settings = node_installer(context.plan), context.cluster.settings
-    cidrs = _kept_cidrs(context.plan, host) or installer.pod_cidrs.get(host.name, "").replace(",", " ").split()
+def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
+    """Return the Node to create for ``host``; if ``tainted``, it has the startup taint in place of a cordon."""
+    planned_cidrs = node_installer(context.plan).pod_cidrs.get(host.name, "")
+    cidrs = _kept_cidrs(context.plan, host) or planned_cidrs.replace(",", " ").split()
     marks = _all_marks(context, host)
     if host.name in context.plan.rejoins:
         marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})
     if tainted:
         marks |= Marks(taints=(startup_taint.TAINT,))
-    return joining_node(context, host, marks, cidrs, cordoned=not (tainted or _runs_operator(context.plan, settings)))
+    cordoned = not tainted and not _runs_operator(context.plan, context.cluster.settings)
+    return joining_node(context, host, marks, cidrs, cordoned=cordoned)
 
 
 def joining_node(
@@ -206,7 +259,7 @@ def joining_node(
     labels = {"kubernetes.io/hostname": host.name, **marks.labels}
     metadata = {"name": host.name, "labels": labels, "annotations": {**marks.annotations, RUN_ANNOTATION: context.run}}
     # Kubelets (such as 1.20) write into these maps without checking that they exist, and the node lifecycle controller
-    # reads the Ready condition of every node without such a check: both panic if existing is none.
+    # reads the Ready condition of every node without such a check: both panic if these are missing.
     nothing_yet = {"pods": "0"}
     now = context.clock.now().strftime("%Y-%m-%dT%H:%M:%SZ")
     not_ready = {

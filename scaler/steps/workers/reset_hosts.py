@@ -69,6 +69,8 @@ class ResetHosts(NoUndo):
         plan = context.plan
         context.later.update({host.name: _left_on_lost_host(plan) for host in hosts if host.name in plan.dead})
         existing = plan.reachable(hosts)
+        if not existing:
+            context.step_result = "Hosts not reset (permanently lost)"
         refusals = on_each(existing, lambda host: _refusal(context, host))
         failures = {name: why.message if isinstance(why, ScalerError) else why for name, why in refusals.items() if why}
         foreign = [
@@ -125,7 +127,8 @@ def _data_left(context: StepContext) -> str:
 
 def _fill_caches(context: StepContext, hosts: Sequence[Host]) -> None:
     """Cache what each host needs to join again, while it is still installed there and does not have to be sent."""
-    workers, settings = context.installer.workers, context.cluster.settings
+    workers = context.installer.workers
+    settings = context.cluster.settings
     complete = on_each(hosts, lambda host: workers.is_prefetched(context.ssh, context.store, settings, host))
     failures = prefetch(context, "workers", [host for host in hosts if complete[host.name] is not True])
     context.later |= {name: f"it joins again with all its files sent: {why}" for name, why in failures.items()}

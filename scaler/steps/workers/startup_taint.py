@@ -24,27 +24,41 @@ TAINT = Taint(key=STARTUP_TAINT, effect="NoSchedule")
 
 def candidates(plan: Plan) -> set[str]:
     """Return the new workers of pools; the autoscaler manages no other nodes."""
-    names = {host.name for host in plan.joining if host.pool and plan.adds_to == "workers"}
-    return names if names and not node_installer(plan).cordoned_like else set()
+    if plan.adds_to != "workers":
+        return set()
+    names = {host.name for host in plan.joining if host.pool}
+    if names and node_installer(plan).cordoned_like:
+        # The nodes stay cordoned after their join, as their reference node is.
+        return set()
+    return names
 
 
 def choose_nodes(kube: Kube, plan: Plan, say: Callable[[str], None] = lambda _: None) -> set[str]:
-    """Return the candidates, unless the taint may keep their network off: every DaemonSet tolerates a cordon."""
+    """Return the nodes that get the startup taint: all candidates, or none if it may keep network pods off them."""
     names = candidates(plan)
-    try:
-        found = filter(_is_kept_off, kube.get(resources.DAEMON_SETS) if names else ())
-        reasons = ["DaemonSet {namespace}/{name} does not tolerate it".format_map(each["metadata"]) for each in found]
-    except ForbiddenError as e:
-        reasons = [e.message]
-    if reasons:
+    if not names:
+        return set()
+    if reasons := _reasons_against_taint(kube):
+        # Every DaemonSet tolerates a cordon.
         say(f"new nodes get a cordon in place of the taint {STARTUP_TAINT}: {'; '.join(reasons)}")
-    return set() if reasons else names
+        return set()
+    return names
+
+
+def _reasons_against_taint(kube: Kube) -> list[str]:
+    """Return a reason for each DaemonSet of the network that lacks the toleration, or why none can be read."""
+    try:
+        daemonsets = kube.get(resources.DAEMON_SETS)
+    except ForbiddenError as e:
+        return [e.message]
+    kept_off = [daemonset["metadata"] for daemonset in daemonsets if _is_kept_off(daemonset)]
+    return [f"DaemonSet {metadata['namespace']}/{metadata['name']} does not tolerate it" for metadata in kept_off]
 
 
 def _is_kept_off(daemonset: JsonObject) -> bool:
     """Return whether the DaemonSet may be part of the network, like a CNI or kube-proxy, and lacks the toleration."""
     spec = daemonset["spec"]["template"]["spec"]
     pod = Pod.model_validate({"metadata": daemonset["metadata"], "spec": spec})
-    has_cni = any("/cni" in each.host_path["path"] for each in pod.spec.volumes if each.host_path)
-    is_network = spec.get("hostNetwork", False) and (has_cni or pod.metadata.namespace == "kube-system")
+    mounts_cni = any("/cni" in volume.host_path["path"] for volume in pod.spec.volumes if volume.host_path)
+    is_network = spec.get("hostNetwork", False) and (mounts_cni or pod.metadata.namespace == "kube-system")
     return bool(is_network) and not tolerates(pod, TAINT)

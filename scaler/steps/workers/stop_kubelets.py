@@ -29,6 +29,8 @@ class StopKubelets(FixedDescription):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop the units on all hosts in parallel, except permanently lost ones."""
         hosts = context.plan.reachable(hosts)
+        if not hosts:
+            context.step_result = "Kubelets not stopped (permanently lost)"
         errors = on_each(hosts, lambda host: units.stop(context, host, *units_of(context, host)))
         return {name: error.message for name, error in errors.items() if error}
 

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import threading
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -173,6 +174,22 @@ def test_the_timeouts_message_names_the_network_pod_that_does_not_start(joining:
     failures = STEP.apply(joining.context, joining.hosts)
     assert failures["n1"] == naming("calico-node-x", "not Ready", "Pending")
     assert ("log-agent" in failures["n1"], "calico" in failures["n2"]) == (False, False)
+
+
+def test_reads_the_network_pods_of_all_failed_hosts_at_once_after_deleting_the_tokens(
+    joining: Joining, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    both_hosts = threading.Barrier(2, timeout=30)
+
+    def time_out(*_: object) -> list[str]:
+        assert joining.kube.of("Secret") == {}
+        both_hosts.wait()
+        raise UnreachableError("the API does not answer")
+
+    monkeypatch.setattr("scaler.steps.workers.join_kubelets.agent_problems", time_out)
+    joining.kubelets.ready = lambda *_: False
+    joining.start()
+    assert STEP.apply(joining.context, joining.hosts) == {"n1": naming("not Ready"), "n2": naming("not Ready")}
 
 
 def test_a_host_that_dies_fails_before_the_deadline_and_the_others_join(joining: Joining) -> None:
