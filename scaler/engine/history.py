@@ -767,7 +767,12 @@ def unfinished(all_runs: Sequence[Run]) -> list[Run]:
 
 def summaries(cluster: str) -> tuple[RunSnapshot, ...]:
     """Return the runs on this cluster that are incomplete or still running, from the journals and copies here."""
-    history = History(runs(cluster))
+    return summarize(runs(cluster))
+
+
+def summarize(all_runs: Sequence[Run]) -> tuple[RunSnapshot, ...]:
+    """Return a summary of each run that is incomplete or still running."""
+    history = History(all_runs)
     return tuple(
         RunSnapshot(
             run=run.name,

@@ -14,7 +14,7 @@ from scaler.gateways.timeouts import limit_text, scaled
 from scaler.steps.base import NoUndo, without
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
@@ -74,11 +74,11 @@ class JoinNetwork:
             cni.driver_for(context.cluster.settings.cni).unjoin(_clients(context), host)
 
 
-def _wait_for_network(context: StepContext, clients: CniClients, hosts: Sequence[Host]) -> dict[str, Lacking]:
+def _wait_for_network(context: StepContext, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
     """Wait until the CNI is ready on ``hosts``; return the problems that remain, by host."""
     driver = cni.driver_for(context.cluster.settings.cni)
     started = context.clock.monotonic()
-    problems: dict[str, Lacking] = {}
+    problems: Mapping[str, Lacking] = {}
 
     def must_wait() -> bool:
         """Read the problems again; one that is not fatal is awaited only for OTHERS_SECONDS."""

@@ -47,6 +47,7 @@ def start_pod(context: StepContext, names: Sequence[str], change: str) -> PodTes
         nodes[:] = api.nodes(context.kube, preferred) if preferred else []
         return _move_usable_first(context, nodes)
 
+    context.say(f"waiting for a node that can run the pod that verifies {change}")
     why = wait_while(context.clock, faults, timeout=NODE_SECONDS, every=1.0)
     if not any(node.ready for node in nodes):
         # These hosts are no nodes, or were not Ready before either.
