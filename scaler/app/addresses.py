@@ -24,38 +24,52 @@ def named_members(cluster: Cluster) -> list[Host]:
 
 
 def from_nodes(cluster: Cluster, kube: Kube) -> Cluster:
-    """Return ``cluster``, in which each named member has the address of its Node, whatever DNS answers now."""
-    known = {name: row.internal_ip for name, row in node_rows(kube.within(_SECONDS)).items()}
-    return cluster.with_hosts(host.at(known[host.name]) for host in named_members(cluster) if known.get(host.name))
+    """Return ``cluster``, in which each member that has only a DNS name has the address of its Node."""
+    rows = node_rows(kube.within(_SECONDS))
+    node_addresses = {name: row.internal_ip for name, row in rows.items() if row.internal_ip}
+    members = [host for host in named_members(cluster) if host.name in node_addresses]
+    return cluster.with_hosts(host.at(node_addresses[host.name]) for host in members)
 
 
 def warnings(by_dns: Cluster, by_nodes: Cluster) -> list[str]:
-    """Return a warning for each member whose name resolves to another address than its Node has; one for many."""
-    answers = by_dns.hosts()
-    found = {
-        host.name: f"{host.name}: {host.connection.address} resolves to {answer}, but the node keeps its address "
-        f"{host.address}; if both are right, set node_ip: {host.address} for it"
-        for host in by_nodes.hosts().values()
-        if (answer := answers[host.name].resolved_ip) not in {None, host.address}
-    }
-    return [by_host(found.items())] if len(found) > FEW else list(found.values())
+    """Return a warning for each member whose name resolves to another address than its Node has.
+
+    ``by_dns`` and ``by_nodes`` are the same cluster with addresses from either source. Many warnings are merged.
+    """
+    resolved_hosts = by_dns.hosts()
+    messages = {}
+    for host in by_nodes.hosts().values():
+        dns_address = resolved_hosts[host.name].resolved_ip
+        if dns_address is not None and dns_address != host.address:
+            messages[host.name] = (
+                f"{host.name}: {host.connection.address} resolves to {dns_address}, but the node keeps its address "
+                f"{host.address}; if both are right, set node_ip: {host.address} for it"
+            )
+    if len(messages) > FEW:
+        return [by_host(messages.items())]
+    return list(messages.values())
 
 
 def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:
     """Return the hosts whose addresses ``plan`` writes somewhere."""
-    groups = {plan.adds_to, plan.removes_from} - {""}
-    if groups - {"workers"}:
+    changed_groups = {group for group in (plan.adds_to, plan.removes_from) if group}
+    if not changed_groups:
+        return []
+    if changed_groups != {"workers"}:
         return [*plan.hosts, *cluster.control_plane.values()]
-    own = [host for host in plan.hosts if groups and host.name not in plan.dead]
-    backends = plan.adds_to and not plan.removes_from and cluster.settings.balancer_on_each_node
-    return [*own, *(cluster.masters if backends else ())]
+    hosts = [host for host in plan.hosts if host.name not in plan.dead]
+    if not plan.removes_from and cluster.settings.balancer_on_each_node:
+        # The local load balancer of a new worker has the masters as its backends.
+        hosts += cluster.masters
+    return hosts
 
 
 def must_be_known(hosts: Iterable[Host]) -> None:
     """Raise InputError if the address in the cluster of one of ``hosts`` is unknown."""
-    unknown = {host.name: host.unresolved for host in hosts if host.unresolved}
-    if unknown:
-        raise InputError(
-            by_host((name, f"{name}: its address in the cluster is unknown: {why}") for name, why in unknown.items()),
-            hint="set node_ip for it in the inventory, or correct DNS",
-        )
+    messages = {
+        host.name: f"{host.name}: its address in the cluster is unknown: {host.unresolved}"
+        for host in hosts
+        if host.unresolved
+    }
+    if messages:
+        raise InputError(by_host(messages.items()), hint="set node_ip for it in the inventory, or correct DNS")

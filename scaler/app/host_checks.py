@@ -44,8 +44,12 @@ def affected_hosts(cluster: Cluster, plan: Plan) -> list[Host]:
     # Without the API, a change does no more than remove a member of etcd, or is init, which lists all its hosts.
     if _changes_control_plane(plan) and not plan.without_api:
         balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
-        hosts += [*cluster.masters, *cluster.etcd, *(each.host for each in balancers if each.host)]
-    return plan.reachable(({host.name: host for host in hosts} | {host.name: host for host in plan.hosts}).values())
+        hosts += [*cluster.masters, *cluster.etcd]
+        hosts += [balancer.host for balancer in balancers if balancer.host]
+    by_name = {host.name: host for host in hosts}
+    # If both the plan and the inventory have a host, the plan's copy counts.
+    by_name |= {host.name: host for host in plan.hosts}
+    return plan.reachable(by_name.values())
 
 
 def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list[str]:
@@ -55,17 +59,19 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
     is left to the steps: some can do without it.
     """
     hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
-    findings, edited, prepared = [], [], prepare_hosts.planned(plan)
-    for name, result in on_each(
-        hosts, lambda host: _check(ssh, cluster, plan, host, prepare=host.name in prepared)
-    ).items():
+    to_prepare = prepare_hosts.planned(plan)
+    results = on_each(hosts, lambda host: _check(ssh, cluster, plan, host, prepare=host.name in to_prepare))
+    findings = []
+    edited = []
+    for name, result in results.items():
         if isinstance(result, UnreachableError):
             continue
         if isinstance(result, ScalerError):
             findings.append(Finding(check="system", host=name, message=result.message, remedy=result.hint))
         else:
             findings += [finding for finding in result.findings if not finding.warning]
-            edited += [name] if result.edited else []
+            if result.edited:
+                edited.append(name)
     if findings:
         raise PreflightError(as_text(findings), hint="nothing was changed")
     checked.update(host.name for host in hosts)
@@ -74,47 +80,81 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
 
 def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[Finding]:
     """Return the findings about programs of load balancers that scaler can install on the hosts of ``plan``."""
-    hosts = plan.hosts if _changes_control_plane(plan) else ()
-    # must_pass reports the hosts that cannot be read.
-    results = on_each(hosts, lambda host: _check(ssh, cluster, plan, host, prepare=True)).values()
-    return [each for result in results if isinstance(result, _Result) for each in result.findings if each.preparation]
+    if not _changes_control_plane(plan):
+        return []
+    results = on_each(plan.hosts, lambda host: _check(ssh, cluster, plan, host, prepare=True))
+    findings = []
+    for result in results.values():
+        # must_pass reports the hosts that cannot be read.
+        if not isinstance(result, ScalerError):
+            findings += [finding for finding in result.findings if finding.preparation]
+    return findings
 
 
 def _changes_control_plane(plan: Plan) -> bool:
-    return bool({plan.adds_to, plan.removes_from} & _CONTROL_PLANE) or changes_balancers(plan)
+    """Return whether ``plan`` changes masters, etcd members or the configuration of load balancers."""
+    return plan.adds_to in _CONTROL_PLANE or plan.removes_from in _CONTROL_PLANE or changes_balancers(plan)
 
 
 def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool) -> _Result:
-    # A host that leaves gets no new configuration.
-    configured = _changes_control_plane(plan) and host not in plan.leaving
-    worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
-    programs = components.balancer_programs(cluster, host, worker=worker) if configured else []
-    new_balancer = bool(programs) and plan.creates_cluster
+    """Check the Python of ``host``, and the programs and ports of its load balancer, if ``plan`` configures one.
+
+    With ``prepare``, a problem that scaler can fix on a new host is only a warning.
+    """
+    programs = _balancer_programs(cluster, plan, host)
+    is_new_balancer = bool(programs) and plan.creates_cluster
     files = _balancer_files(cluster) if programs else []
-    facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer, "balancer_files": files})
-    found = {"system": system.old_python(facts), "balancer": components.balancer_violations(facts)}
-    if new_balancer and facts.firewalld:
-        clients = [each.address for each in cluster.hosts().values()]
-        peers = [each.address for each in cluster.loadbalancers if each.name != host.name and cluster.settings.vip]
-        ports = {f"{cluster.settings.api_port}/tcp": clients, "vrrp": peers}
-        found["firewalld"] = firewall.closed_ports(facts.firewalld, interface_of(ssh, host, host.address), ports)
+    facts = _read(ssh, host, {"balancers": programs, "joins": is_new_balancer, "balancer_files": files})
+
+    balancer_violations = list(components.balancer_violations(facts))
     if host not in plan.joining:
         # scaler installs no packages on hosts that are in service.
-        found["balancer"] = (each._replace(preparation=None) for each in found["balancer"])
-    findings = [each.as_finding(check, host.name, prepare=prepare) for check in found for each in found[check]]
+        balancer_violations = [violation._replace(preparation=None) for violation in balancer_violations]
+    by_check = {"system": list(system.old_python(facts)), "balancer": balancer_violations}
+    if is_new_balancer and facts.firewalld:
+        interface = interface_of(ssh, host, host.address)
+        ports = _balancer_ports(cluster, host)
+        by_check["firewalld"] = list(firewall.closed_ports(facts.firewalld, interface, ports))
+
+    findings = []
+    for check, violations in by_check.items():
+        findings += [violation.as_finding(check, host.name, prepare=prepare) for violation in violations]
     return _Result(findings, facts.edited)
+
+
+def _balancer_programs(cluster: Cluster, plan: Plan, host: Host) -> list[str]:
+    """Return the programs that ``host`` needs so that ``plan`` can configure its load balancer."""
+    # A host that leaves gets no new configuration.
+    if not _changes_control_plane(plan) or host in plan.leaving:
+        return []
+    control_plane = {member.name for member in (*cluster.masters, *cluster.etcd, *plan.hosts)}
+    return components.balancer_programs(cluster, host, worker=host.name not in control_plane)
+
+
+def _balancer_ports(cluster: Cluster, balancer: Host) -> dict[str, list[str]]:
+    """Return the addresses that the firewall of ``balancer`` must admit, by port or protocol."""
+    clients = [host.address for host in cluster.hosts().values()]
+    vrrp_peers = []
+    if cluster.settings.vip:
+        vrrp_peers = [host.address for host in cluster.loadbalancers if host.name != balancer.name]
+    return {f"{cluster.settings.api_port}/tcp": clients, "vrrp": vrrp_peers}
 
 
 def _balancer_files(cluster: Cluster) -> list[str]:
     """Return the files that the playbook of a load balancer writes."""
-    own = lb.driver_for(cluster.settings.loadbalancer).configuration
-    return [own, *UNIT_FILES, *(KEEPALIVED_FILES if cluster.settings.vip else ())]
+    driver = lb.driver_for(cluster.settings.loadbalancer)
+    files = [driver.configuration, *UNIT_FILES]
+    if cluster.settings.vip:
+        files += KEEPALIVED_FILES
+    return files
 
 
 def _read(ssh: Ssh, host: Host, request: dict[str, object]) -> _Facts:
+    """Read the facts in ``request`` about the system of ``host``."""
     try:
         return host_script.read(ssh, host, "system.read", request, _Facts, failed="its system cannot be read")
     except ScalerError as e:
         if not isinstance(e, UnreachableError):
+            # If the host cannot run any script, raise that more helpful error instead.
             host_script.must_be_usable(ssh, host)
         raise

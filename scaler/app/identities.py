@@ -15,17 +15,21 @@ if TYPE_CHECKING:
 
 
 def read_identities(session: Runner, plan: AnyPlan) -> dict[str, object]:
-    """Return the identities of the cluster, of new hosts and of candidates; the plan has those of other hosts."""
-    found: dict[str, object] = {}
+    """Return the IDs of the cluster, its CA, its machines and candidate Nodes, which go into the digest of ``plan``."""
+    identities: dict[str, object] = {}
     if session.has_api and not plan.without_api:
-        # Clusters can share a name, addresses and a CA. Without this UID, the digest equals no digest that has it.
+        # Clusters can share a name, addresses and a CA, but not the UID of kube-system.
+        # If it cannot be read, the digest differs from every digest that has it, which is safe.
         with suppress(ScalerError):
             namespace = session.kube.find(kube.resources.NAMESPACES, "kube-system")
-            found["cluster"] = namespace and namespace["metadata"].get("uid")
-    if not plan.creates_cluster and (pin := pins.find(session.cluster.settings.admin_kubeconfig)) and pin.identity:
-        found["ca"] = pin.identity.ca_keys
+            identities["cluster"] = namespace["metadata"].get("uid") if namespace else None
+    if not plan.creates_cluster:
+        pin = pins.find(session.cluster.settings.admin_kubeconfig)
+        if pin and pin.identity:
+            identities["ca"] = pin.identity.ca_keys
+    # Only self-managed clusters have these types; the machines of a cloud are not probed.
     if isinstance(session, Session) and isinstance(plan, Plan):
-        found["machines"] = {name: session.machine_ids.get(name) for name in plan.named_hosts}
+        identities["machines"] = {name: session.machine_ids.get(name) for name in plan.named_hosts}
         nodes = kube.node_metadata(session.kube) if plan.candidates else ()
-        found["nodes"] = {node.name: node.metadata.uid for node in nodes if node.name in plan.candidates}
-    return found
+        identities["nodes"] = {node.name: node.metadata.uid for node in nodes if node.name in plan.candidates}
+    return identities

@@ -27,9 +27,9 @@ if TYPE_CHECKING:
 
 def read_tool_inventory(cluster: Cluster, installer: ClusterTool, path: Path) -> inventory.Inventory:
     """Read the inventory ``path`` of ``installer``; raises InputError if it is not that of ``cluster``."""
-    found = inventory.Inventory(installer, inventory.read(path))
-    found.must_be_of(cluster.hosts().values())
-    return found
+    file = inventory.Inventory(installer, inventory.read(path))
+    file.must_be_of(cluster.hosts().values())
+    return file
 
 
 class _Edit(NamedTuple):
@@ -43,7 +43,9 @@ class Tracker:
     """An observer that learns which hosts a run changes, to update the installer's inventory when it ends."""
 
     def __init__(self, session: Session, plan: Plan, installer: ClusterTool) -> None:
-        self._session, self._plan, self._installer = session, plan, installer
+        self._session = session
+        self._plan = plan
+        self._installer = installer
         self._cluster = session.cluster
         self._shared = installers.is_shared(self._cluster, installer)
         self._path = installers.path_of(self._cluster, installer)
@@ -53,100 +55,108 @@ class Tracker:
 
     def on_event(self, event: Event) -> None:
         """Record the steps that succeed."""
-        for name in event.hosts if event.kind == "step-done" else ():
-            self._completed.setdefault(name, set()).add(event.step)
+        if event.kind == "step-done":
+            for name in event.hosts:
+                self._completed.setdefault(name, set()).add(event.step)
 
     def planned(self) -> Update | None:
-        """Return what the plan will need; raises InputError if scaler is to edit the file, and could not."""
+        """Return the update that the installer's inventory will need after the plan; None if no host joins or leaves.
+
+        Raises InputError if scaler is to edit the file, and could not.
+        """
         steps = dict[str, set[str]]()
         for spec in self._plan.steps:
             for name in spec.hosts:
                 steps.setdefault(name, set()).add(spec.step)
-        changes, path = self._changes(steps), self._path
+        changes = self._changes(steps)
+        path = self._path
         if not changes:
             return None
         if path is None:
             return self._manual_update("planned", "this change makes its inventory out of date", changes)
-        wait = f"Do not run {self._installer.commands} until the change is complete"
+        caution = f"Do not run {self._installer.commands} until the change is complete"
         if self._shared:
-            return self._update("planned", f"{path} is scaler's inventory too. {wait}.", changes)
+            return self._update("planned", f"{path} is scaler's inventory too. {caution}.", changes)
         try:
-            _, file, lines, _ = self._edit(path, changes)
-            if lines:
-                file.must_be_writable()
+            edit = self._prepare_edit(path, changes)
+            if edit.lines:
+                edit.file.must_be_writable()
         except InputError as e:
+            remedy = e.hint or "correct the file or the variable"
             raise InputError(
                 f"installer_inventory: {e.message}",
-                hint=f"{e.hint or 'correct the file or the variable'}; without the variable, scaler only prints the "
-                "lines to change; nothing was changed",
+                hint=f"{remedy}; without the variable, scaler only prints the lines to change; nothing was changed",
             ) from e
-        message = f"scaler edits {path} at the end. {wait}:" if lines else f"{path} needs no change"
-        return self._update("planned", message, changes, lines)
+        message = f"scaler edits {path} at the end. {caution}:" if edit.lines else f"{path} needs no change"
+        return self._update("planned", message, changes, edit.lines)
 
     def finish(self) -> Update | None:
-        """Edit the file for the hosts that changed, and return what was done or is left to do."""
-        changes, path = self._changes(self._completed), self._path
+        """Update the installer's inventory after the run; return the edit that was made, or is left to the operator."""
+        changes = self._changes(self._completed)
+        path = self._path
         if not changes:
             return None
         if path is None:
             return self._manual_update("pending", "its inventory no longer matches the cluster", changes)
         if self._shared:
             return self._shared_update(path, changes)
+        return self._write(path, changes)
+
+    def _write(self, path: Path, changes: Sequence[HostChange]) -> Update | None:
+        """Write ``changes`` into the installer's inventory; if that fails, return the lines to change by hand."""
+        # The installer's usual lines are reported if the file cannot even be read.
         lines = tuple(usual_lines(self._installer, changes))
         try:
-            _, file, lines, content = self._edit(path, changes)
-            backup = file.write(content) if lines else None
+            edit = self._prepare_edit(path, changes)
+            lines = edit.lines
+            backup = edit.file.write(edit.content) if lines else None
         except (ScalerError, OSError) as e:
-            why = e.message if isinstance(e, ScalerError) else f"{e.filename or path}: {e.strerror}"
-            message = f"its inventory was not edited: {why}. {manual_edit_message(self._installer, path)}"
+            reason = e.message if isinstance(e, ScalerError) else f"{e.filename or path}: {e.strerror}"
+            message = f"its inventory was not edited: {reason}. {manual_edit_message(self._installer, path)}"
             return self._update("pending", message, changes, lines)
-        if backup is None and self._plan.empty:
+        if backup:
+            message = f"scaler edited {path}, and kept the old file as {backup.name}:"
+        elif self._plan.empty:
             return None
-        message = (
-            f"scaler edited {path}, and kept the old file as {backup.name}:" if backup else f"{path} has the change"
-        )
-        done = self._update("done", message, changes, lines)
-        notes = (*self._other_differences(file, changes), *done.notes)
-        return done.model_copy(update={"backup": str(backup or ""), "notes": notes})
+        else:
+            message = f"{path} has the change"
+        update = self._update("done", message, changes, lines)
+        notes = (*self._other_differences(edit.file, changes), *update.notes)
+        return update.model_copy(update={"backup": str(backup or ""), "notes": notes})
 
-    def _edit(self, path: Path, changes: Sequence[HostChange]) -> _Edit:
-        """Return the edit for ``changes``; that of the plan is used again unless the hosts or the file differ."""
-        if not (self._last_edit and self._last_edit.changes == changes and self._last_edit.file.is_current()):
-            file = read_tool_inventory(self._cluster, self._installer, path)
-            self._last_edit = _Edit(changes, file, *file.edit(changes))
+    def _prepare_edit(self, path: Path, changes: Sequence[HostChange]) -> _Edit:
+        """Compute the edit of ``path`` for ``changes``; the last edit is reused if neither has changed since."""
+        if self._last_edit and self._last_edit.changes == changes and self._last_edit.file.is_current():
+            return self._last_edit
+        file = read_tool_inventory(self._cluster, self._installer, path)
+        lines, content = file.edit(changes)
+        self._last_edit = _Edit(changes, file, lines, content)
         return self._last_edit
 
     def _other_differences(self, file: inventory.Inventory, changes: Sequence[HostChange]) -> Iterator[str]:
         """Yield a warning if ``file`` was out of date before this change."""
-        changed = [each.host for each in changes]
-        names = {host.name for host in changed}
-        members = {role: [h for h in getattr(self._cluster, role) if h.name not in names] for role in inventory.ROLES}
-        if any(differences(file, members, dict.fromkeys(inventory.ROLES, changed))):
+        changed_hosts = [change.host for change in changes]
+        changed_names = {host.name for host in changed_hosts}
+        expected = {}
+        for role in inventory.ROLES:
+            expected[role] = [host for host in getattr(self._cluster, role) if host.name not in changed_names]
+        ignored = dict.fromkeys(inventory.ROLES, changed_hosts)
+        if any(differences(file, expected, ignored)):
             yield (
                 f"the file differs from scaler's inventory in other hosts. Before you run {self._installer.commands}, "
                 "compare it with the cluster: scaler status"
             )
 
-    def _manual_update(self, state: State, what: str, changes: Sequence[HostChange]) -> Update:
+    def _manual_update(self, state: State, reason: str, changes: Sequence[HostChange]) -> Update:
+        """Return the lines that the operator has to change, since scaler has no path of the installer's inventory."""
         if not self._installer.groups:
             return self._update(state, "it has no inventory to change", changes)
         lines = tuple(usual_lines(self._installer, changes))
-        return self._update(state, f"{what}. {manual_edit_message(self._installer, None)}", changes, lines)
+        return self._update(state, f"{reason}. {manual_edit_message(self._installer, None)}", changes, lines)
 
     def _shared_update(self, path: Path, changes: Sequence[HostChange]) -> Update:
-        """Return what is left to do in an inventory that the steps of the run have written."""
-        written = {
-            name
-            for name, steps in self._completed.items()
-            for step in steps
-            if has_tag(step, "adds-to-inventory", "removes-from-inventory")
-        }
-        listed = {role: {host.name for host in getattr(self._cluster, role)} for role in inventory.ROLES}
-        stale = [
-            each.host.name
-            for each in changes
-            if each.host.name not in written and (each.host.name in listed[each.roles[0]]) is not each.joins
-        ]
+        """Return the update for an inventory that scaler shares with the installer, and that the run has written."""
+        stale = [change.host.name for change in changes if not self._is_in_inventory(change)]
         if stale:
             message = (
                 f"{path} is out of date for {', '.join(stale)}. Do not run {self._installer.commands} until the run is "
@@ -162,9 +172,19 @@ class Tracker:
             return self._update("pending", manual_edit_message(self._installer, path), changes, lines)
         return self._update("done", f"{path} is scaler's inventory too, and has the change", changes)
 
+    def _is_in_inventory(self, change: HostChange) -> bool:
+        """Return whether scaler's inventory has ``change``: this run wrote it, or it was there before the run."""
+        completed_steps = self._completed.get(change.host.name, ())
+        if any(has_tag(step, "adds-to-inventory", "removes-from-inventory") for step in completed_steps):
+            return True
+        main_group = getattr(self._cluster, change.roles[0])
+        is_listed = any(host.name == change.host.name for host in main_group)
+        return is_listed if change.joins else not is_listed
+
     def _update(
         self, state: State, message: str, changes: Sequence[HostChange], lines: Sequence[InventoryLine] = ()
     ) -> Update:
+        """Build the report about the installer's inventory, with the installer's own notes on ``changes``."""
         return Update(
             name=self._installer.name,
             state=state,
@@ -176,72 +196,121 @@ class Tracker:
 
     def _changes(self, steps: Mapping[str, Collection[str]]) -> list[HostChange]:
         """Return the changes of the earlier runs, and those of this one once its hosts have completed ``steps``."""
-        # A host that is repaired does not join.
-        members = {host.name for host in getattr(self._cluster, self._plan.adds_to, ())}
-        own = (each for each in self._plan_changes(self._plan, steps) if not (each.joins and each.host.name in members))
+        existing_members = {host.name for host in getattr(self._cluster, self._plan.adds_to, ())}
         changes = dict(self._earlier)
-        for each in own:
-            earlier = changes.get(each.host.name, each)
-            changes[each.host.name] = each._replace(new_kubelet=each.new_kubelet or earlier.new_kubelet)
+        for change in self._plan_changes(self._plan, steps):
+            name = change.host.name
+            if change.joins and name in existing_members:
+                # The host is only repaired.
+                continue
+            got_kubelet_earlier = name in changes and changes[name].new_kubelet
+            changes[name] = change._replace(new_kubelet=change.new_kubelet or got_kubelet_earlier)
         return list(changes.values())
 
     def _earlier_changes(self) -> dict[str, HostChange]:
-        """Return what the runs before changed for the hosts of this command, if the inventory may lack it.
+        """Return the changes of earlier runs that concern this command, and that the installer's inventory may lack."""
+        plan = self._plan
+        if not (plan.resumes or plan.rolls_back or plan.present):
+            return {}
+        latest_by_host = {}
+        for run in history.runs(self._cluster.name):
+            if isinstance(run.plan, Plan):
+                earlier_plan = self._with_inventory_hosts(run.plan) if run.is_copy else run.plan
+                for change in self._plan_changes(earlier_plan, run.completed):
+                    latest_by_host[change.host.name] = (run, change)
+        return {name: change for name, (run, change) in latest_by_host.items() if self._takes_over(run, change)}
 
-        A run that was killed neither edited the file nor printed the lines.
+    def _takes_over(self, run: history.Run, change: HostChange) -> bool:
+        """Return whether this command has to write or report the ``change`` of an earlier ``run``."""
+        plan = self._plan
+        if run.name in {plan.resumes, plan.rolls_back}:
+            return True
+        command_adds = not plan.removes_from
+        repeats_change = change.host.name in plan.present and change.joins == command_adds
+        # Without a file to compare, the lines are printed only if the run was killed before it printed them.
+        was_killed = run.end is None
+        return repeats_change and (self._path is not None or was_killed)
+
+    def _with_inventory_hosts(self, plan: Plan) -> Plan:
+        """Return ``plan`` with its hosts as the inventory has them, and without joining hosts that the inventory lacks.
+
+        This is for a plan that was read from the cluster, where others can have changed it.
         """
-        plan, named = self._plan, {self._plan.resumes, self._plan.rolls_back} - {""}
-        last = {
-            change.host.name: (run, change)
-            for run in (history.runs(self._cluster.name) if named or plan.present else ())
-            if isinstance(run.plan, Plan)
-            for change in self._plan_changes(self._as_listed(run.plan) if run.is_copy else run.plan, run.completed)
-        }
-        return {
-            name: change
-            for name, (run, change) in last.items()
-            if run.name in named
-            or (
-                name in plan.present and change.joins is not bool(plan.removes_from) and (self._path or run.end is None)
-            )
-        }
-
-    def _as_listed(self, plan: Plan) -> Plan:
-        """Return a ``plan`` that was read from the cluster with the inventory's hosts: it may add no others."""
         known = self._cluster.hosts()
-        hosts = (known.get(host.name, host) for host in plan.hosts if host.name in known or plan.removes(host))
+        hosts = []
+        for host in plan.hosts:
+            if host.name in known:
+                hosts.append(known[host.name])
+            elif plan.removes(host):
+                hosts.append(host)
         return plan.model_copy(update={"hosts": tuple(hosts)})
 
     def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[HostChange]:
         """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""
-        cluster = self._cluster
         # A load balancer that scaler adds is unknown to the installer; one that leaves keeps its other roles.
-        for host in () if "loadbalancers" in {plan.adds_to, plan.removes_from} else plan.hosts:
-            done = [STEPS[step] for step in steps.get(host.name, ()) if step in STEPS]
-            joined = {group for step in done for group in step.completes_join}
+        if "loadbalancers" in {plan.adds_to, plan.removes_from}:
+            return
+        for host in plan.hosts:
+            completed_steps = steps.get(host.name, ())
             if plan.removes(host):
-                roles = roles_of(cluster, plan.removes_from) if any("ends-membership" in s.tags for s in done) else ()
-                if "masters" in roles and (self._path or any(each.name == host.name for each in cluster.workers)):
-                    roles = (*roles, "workers")
-                if "masters" in roles and any(each.name == host.name for each in cluster.loadbalancers):
-                    roles = (*roles, "loadbalancers")
-            elif plan.adds_to in joined:
-                roles = roles_of(cluster, plan.adds_to)
+                roles = self._lost_roles(host, plan.removes_from, completed_steps)
             else:
-                roles = ("etcd",) if "etcd" in joined else ()
+                roles = self._gained_roles(plan.adds_to, completed_steps)
             if roles:
-                yield self._change(plan, host, tuple(dict.fromkeys(roles)))
+                yield self._change(plan, host, tuple(roles))
+
+    def _gained_roles(self, group: str, completed_steps: Collection[str]) -> list[str]:
+        """Return the roles that a host which joins ``group`` has after ``completed_steps``."""
+        joined_groups: set[str] = set()
+        for step in completed_steps:
+            if step in STEPS:
+                joined_groups.update(STEPS[step].completes_join)
+        if group in joined_groups:
+            return _roles_of(self._cluster, group)
+        # An unfinished master can be a voting member of etcd already.
+        return ["etcd"] if "etcd" in joined_groups else []
+
+    def _lost_roles(self, host: Host, group: str, completed_steps: Collection[str]) -> list[str]:
+        """Return the roles that ``host``, which leaves ``group``, has lost after ``completed_steps``."""
+        if not any(has_tag(step, "ends-membership") for step in completed_steps):
+            return []
+        roles = _roles_of(self._cluster, group)
+        if group == "masters":
+            is_worker = any(worker.name == host.name for worker in self._cluster.workers)
+            # The installer's file may list a master as a worker, even if scaler's inventory does not.
+            if "workers" not in roles and (is_worker or self._path):
+                roles.append("workers")
+            if any(balancer.name == host.name for balancer in self._cluster.loadbalancers):
+                roles.append("loadbalancers")
+        return roles
 
     def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> HostChange:
-        joins, user = not plan.removes(host), host.connection.user
-        member = self._session.installer.masters.member_name(host) if joins and "etcd" in roles else ""
-        other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
-        new_kubelet = host.name in plan.hosts_of("adds-node")
-        return HostChange(host, joins, roles, host.name in plan.dead, member, user if other_user else "", new_kubelet)
+        """Describe for the installer's inventory that ``host`` gains or loses ``roles`` in ``plan``."""
+        joins = not plan.removes(host)
+        member_name = ""
+        if joins and "etcd" in roles:
+            member_name = self._session.installer.masters.member_name(host)
+        # The SSH user is written only if it differs from that of the first master.
+        masters = self._cluster.masters
+        user = ""
+        if masters and host.connection.user != masters[0].connection.user:
+            user = host.connection.user
+        return HostChange(
+            host=host,
+            joins=joins,
+            roles=roles,
+            dead=host.name in plan.dead,
+            member=member_name,
+            user=user,
+            new_kubelet=host.name in plan.hosts_of("adds-node"),
+        )
 
 
-def roles_of(cluster: Cluster, group: str) -> tuple[str, ...]:
-    """Return the roles of a host in ``group``."""
-    if group != "masters":
-        return (group,)
-    return (group, *("etcd",) * cluster.own_etcd, *("workers",) * cluster.settings.master_is_worker)
+def _roles_of(cluster: Cluster, group: str) -> list[str]:
+    """Return the roles of a host in ``group``; a master can also be an etcd member and a worker."""
+    roles = [group]
+    if group == "masters" and cluster.own_etcd:
+        roles.append("etcd")
+    if group == "masters" and cluster.settings.master_is_worker:
+        roles.append("workers")
+    return roles

@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 def place_of(name: str) -> Path:
     """Return the inventory of cluster ``name``: its directory, or the file if ``name`` is the path of one."""
     try:
-        return places.find(name, [_labs() / name / "inventory"])
+        return places.find(name, [_labs_directory() / name / "inventory"])
     except InputError as e:
         # An inventory that exists, but cannot be read, has an error without a hint.
         hint = f"{e.hint}; or create it: scaler inventory new {shlex.quote(name)}" if e.hint else ""
         raise InputError(e.message, hint=hint) from e
 
 
-def _labs() -> Path:
+def _labs_directory() -> Path:
     return Path(os.environ.get("SCALER_LAB_DIR") or "/var/lib/scaler-lab")
 
 

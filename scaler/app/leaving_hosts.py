@@ -42,19 +42,26 @@ def must_be_same(
     session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str
 ) -> dict[str, RecordedIdentity]:
     """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine."""
-    identities, wrong = dict[str, RecordedIdentity](), list[tuple[str, str]]()
+    identities = {}
+    problems = []
+    hints = []
     results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
     for host in hosts:
-        found, node = results[host.name], state.node(host.name)
-        if isinstance(found, ScalerError):
-            if not is_silent(found):
-                raise PreflightError(found.message, hint=_if_login_fails(host, found))
-            raise SilentHostError(host.name, found.message, hint=_if_absent(host, node, group))
-        wrong += _differences(session.cluster, state, host, found, group)
+        result = results[host.name]
+        node = state.node(host.name)
+        if isinstance(result, ScalerError):
+            if is_silent(result):
+                raise SilentHostError(host.name, result.message, hint=_absent_host_hint(host, node, group))
+            raise PreflightError(result.message, hint=_failed_login_hint(host, result))
+        for problem, hint in _differences(session.cluster, state, host, result, group):
+            problems.append(problem)
+            hints.append(hint)
         uid = node.metadata.uid if node else ""
-        identities[host.name] = RecordedIdentity(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
-    if wrong:
-        raise PreflightError("\n".join(message for message, _ in wrong), hint=wrong[0][1])
+        has_receipt = result.claim is not None
+        identities[host.name] = RecordedIdentity(uid=uid, machine_id=result.machine_id, receipt=has_receipt)
+    if problems:
+        raise PreflightError("\n".join(problems), hint=hints[0])
+    # On a host that another installer set up, the plan also names the credentials to delete.
     if group not in session.installer.workers.detached_groups:
         return identities
     return detach_host.with_credentials(session.ssh, session.cluster, hosts, identities, group)
@@ -71,14 +78,16 @@ def must_be_lost(
         answers = f"{host.name} is not dead: SSH answers there"
         if isinstance(found, ScalerError):
             if not is_silent(found):
-                raise PreflightError(f"{answers} ({found.message})", hint=_if_login_fails(host, found))
+                raise PreflightError(f"{answers} ({found.message})", hint=_failed_login_hint(host, found))
         elif not _is_another_machine(cluster, state, host, found):
             hints = (hint for _, hint in _differences(cluster, state, host, found, group))
             listed = "" if host.name in cluster.hosts() else f"put it under '{group}' in the inventory, and "
             clean = f"{listed}leave --dead out: scaler then cleans the host over SSH; {_UNCHANGED}"
             raise PreflightError(answers, hint=next(hints, clean))
         if node is not None and node.ready:
-            raise PreflightError(f"{host.name} is not dead: its node is Ready", hint=_if_absent(host, node, group))
+            raise PreflightError(
+                f"{host.name} is not dead: its node is Ready", hint=_absent_host_hint(host, node, group)
+            )
         machine = node.status.info.machine_id if node else ""
         identities[host.name] = RecordedIdentity(uid=node.metadata.uid if node else "", machine_id=machine)
     return identities
@@ -119,7 +128,7 @@ def running_host_hint(host: Host, group: str) -> str:
     return (
         f"the cluster still reports {host.name} as healthy. If it has just failed or been powered off, wait a minute "
         "until the cluster has noticed, then use --dead. If it is running, repair SSH there, "
-        f"or {_new_address(host, group)}; {_UNCHANGED}"
+        f"or {_new_address_hint(host, group)}; {_UNCHANGED}"
     )
 
 
@@ -128,73 +137,86 @@ def is_silent(error: ScalerError) -> bool:
     return isinstance(error, UnreachableError) and not isinstance(error, HostKeyError | LoginError | SudoError)
 
 
-def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, found: HostIdentity) -> str:
-    """Return which other node the host is: by scaler's receipt, or by a Node with its address and machine ID."""
-    if found.claim is not None:
-        return other_owner(found, host, cluster.name)
-    there = (node for node in state.nodes if node.name != host.name and node.internal_ip == host.address)
-    return next((f"the host is node {n.name}" for n in there if n.status.info.machine_id == found.machine_id), "")
+def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, identity: HostIdentity) -> str:
+    """Return which other node the host is, by scaler's receipt or by a Node's address and machine ID; else empty."""
+    if identity.claim is not None:
+        return other_owner(identity, host, cluster.name)
+    for node in _nodes_with_machine_id(state, identity.machine_id):
+        if node.name != host.name and node.internal_ip == host.address:
+            return f"the host is node {node.name}"
+    return ""
 
 
-def _is_another_machine(cluster: Cluster, state: ClusterState, host: Host, found: HostIdentity) -> bool:
-    """Return whether the host that answers is certainly not the node's; one with its files may have a new ID."""
+def _nodes_with_machine_id(state: ClusterState, machine_id: str) -> list[Node]:
+    return [node for node in state.nodes if node.status.info.machine_id == machine_id]
+
+
+def _is_another_machine(cluster: Cluster, state: ClusterState, host: Host, identity: HostIdentity) -> bool:
+    """Return whether the machine that answers as ``host``, with ``identity``, is certainly not that of its Node."""
     node = state.node(host.name)
-    known = node.status.info.machine_id if node else ""
-    if known == found.machine_id:
+    expected_id = node.status.info.machine_id if node else ""
+    if expected_id == identity.machine_id:
         return False
-    if _belongs_elsewhere(cluster, state, host, found):
+    if _belongs_elsewhere(cluster, state, host, identity):
         return True
-    of_other = any(other.status.info.machine_id == found.machine_id for other in state.nodes)
-    return bool(known) and found.claim is None and (of_other or not found.files)
+    has_receipt = identity.claim is not None
+    if not expected_id or has_receipt:
+        return False
+    if _nodes_with_machine_id(state, identity.machine_id):
+        return True
+    # A machine that has a node's files may be the same one with a new ID.
+    return not identity.files
 
 
 def _differences(
-    cluster: Cluster, state: ClusterState, host: Host, found: HostIdentity, group: str
+    cluster: Cluster, state: ClusterState, host: Host, identity: HostIdentity, group: str
 ) -> Iterator[tuple[str, str]]:
     """Yield each sign that the host is not the machine of its Node, with a hint."""
     node = state.node(host.name)
-    absent = _if_absent(host, node, group) if _is_another_machine(cluster, state, host, found) else ""
-    if why := _belongs_elsewhere(cluster, state, host, found):
-        yield f"{host.name}: {why}", absent or f"correct its name or cluster_name in the inventory; {_UNCHANGED}"
+    # If it is certainly another machine, this hint replaces the hints that assume a mistake.
+    absent_hint = _absent_host_hint(host, node, group) if _is_another_machine(cluster, state, host, identity) else ""
+    if owner := _belongs_elsewhere(cluster, state, host, identity):
+        hint = absent_hint or f"correct its name or cluster_name in the inventory; {_UNCHANGED}"
+        yield f"{host.name}: {owner}", hint
     if node is None:
         return
-    if node.status.info.machine_id not in {"", found.machine_id}:
+    expected_id = node.status.info.machine_id
+    if expected_id and expected_id != identity.machine_id:
         restart = "if it is the same machine, have its kubelet report the new ID: systemctl restart kubelet"
-        ids = f"{host.name}: the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
-        yield ids, absent or f"{restart}; {_if_address_reused(host)}"
-    elif node.internal_ip not in {"", host.address} and found.claim is None:
+        hint = absent_hint or f"{restart}; {_reused_address_hint(host)}"
+        yield f"{host.name}: the host has machine-id {identity.machine_id}, its node {expected_id}", hint
+    elif node.internal_ip and node.internal_ip != host.address and identity.claim is None:
         # Clones share a machine ID. Without scaler's receipt, only the address shows which of them this is.
-        clones = [n.name for n in state.nodes if n is not node and n.status.info.machine_id == found.machine_id]
-        if clones or not node.status.info.machine_id:
-            yield (
-                f"{host.name}: the inventory has {host.address}, its Node has {node.internal_ip}, and its machine-id "
-                + (f"is also {clones[0]}'s" if clones else "is unknown"),
-                f"check its ansible_host, then set node_ip to {node.internal_ip} for it in the inventory; {_UNCHANGED}",
-            )
+        clones = [other.name for other in _nodes_with_machine_id(state, identity.machine_id) if other is not node]
+        if clones or not expected_id:
+            addresses = f"the inventory has {host.address}, its Node has {node.internal_ip}"
+            doubt = f"is also {clones[0]}'s" if clones else "is unknown"
+            remedy = f"check its ansible_host, then set node_ip to {node.internal_ip} for it in the inventory"
+            yield f"{host.name}: {addresses}, and its machine-id {doubt}", f"{remedy}; {_UNCHANGED}"
 
 
-def _if_absent(host: Host, node: Node | None, group: str) -> str:
+def _absent_host_hint(host: Host, node: Node | None, group: str) -> str:
     """Return what to do if the node's machine does not answer at its address."""
     if node is not None and node.ready:
         return running_host_hint(host, group)
     return (
-        f"repair it, or {_new_address(host, group)}; if it is permanently lost or was reinstalled, use --dead, which "
-        f"changes nothing on the host; {_UNCHANGED}"
+        f"repair it, or {_new_address_hint(host, group)}; if it is permanently lost or was reinstalled, use --dead, "
+        f"which changes nothing on the host; {_UNCHANGED}"
     )
 
 
-def _if_login_fails(host: Host, error: ScalerError) -> str:
-    return f"{error.hint or 'repair it'}; {_if_address_reused(host)}"
+def _failed_login_hint(host: Host, error: ScalerError) -> str:
+    return f"{error.hint or 'repair it'}; {_reused_address_hint(host)}"
 
 
-def _if_address_reused(host: Host) -> str:
+def _reused_address_hint(host: Host) -> str:
     return (
         f"if another machine has its address now, set ansible_host to the node's new address, or to an unused one if "
         f"it is lost, and node_ip to {host.address}; {_UNCHANGED}"
     )
 
 
-def _new_address(host: Host, group: str) -> str:
+def _new_address_hint(host: Host, group: str) -> str:
     # etcd and the load balancers have the old address.
     keep = "" if group == "workers" else f", and node_ip to {host.address}"
     return f"if it has another address now, set ansible_host to that in the inventory{keep}"

@@ -47,23 +47,27 @@ class NetworkSnapshot(NamedTuple):
     @property
     def existing_nodes(self) -> plan.ExistingNodes:
         """Return the settings that a plan takes from the existing nodes."""
-        inherited = {
+        variables = {
             "kube_proxy_mode": self.proxy.mode,
             "kube_proxy_ipvs_scheduler": self.proxy.scheduler,
             profiles.VARIABLE: self.profile,
-            **dict.fromkeys(self.features, "true"),
         }
-        return plan.ExistingNodes(
-            inherited_variables={k: v for k, v in inherited.items() if v}, needs_join_step=self.network.needs_join_step
-        )
+        for feature in self.features:
+            variables[feature] = "true"
+        inherited = {name: value for name, value in variables.items() if value}
+        return plan.ExistingNodes(inherited_variables=inherited, needs_join_step=self.network.needs_join_step)
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """Return the warnings about the network."""
-        host = self.proxy.host
-        fails = f"kube-proxy.service fails on {host}; for the reason run there: journalctl -u kube-proxy.service -n 20"
-        warnings = [*self.network.warnings, *([fails] if self.proxy.fails else [])]
-        if names := " and ".join(self.unknown_features):
+        warnings = list(self.network.warnings)
+        if self.proxy.fails:
+            warnings.append(
+                f"kube-proxy.service fails on {self.proxy.host}; "
+                "for the reason run there: journalctl -u kube-proxy.service -n 20"
+            )
+        if self.unknown_features:
+            names = " and ".join(self.unknown_features)
             warnings.append(
                 f"no running node could be read, so the new node gets false for {names}; "
                 f"to choose, set {names} in the inventory"
@@ -75,48 +79,56 @@ def inspect(
     session: Session, state: ClusterState, *, without: Collection[str] = (), lost: Sequence[Host] = ()
 ) -> NetworkSnapshot:
     """Read the network from its own API, and the kube-proxy mode from Ready nodes, except those in ``without``."""
-    kubelets: list[running.Running] = []
+    settings = session.cluster.settings
+    survey = _NodeSurvey(session)
     with Threads(1) as pool:
-        pending = pool.submit(_read_proxy, session, state, without, kubelets)
-        found = cni.driver_for(session.cluster.settings.cni).examine(clients(session), network(session, lost))
-        proxy = pending.result()
-    if not proxy.mode and found.replaces_proxy and not session.cluster.settings.kube_proxy_mode:
+        proxy_task = pool.submit(survey.read_proxy, state, without)
+        driver = cni.driver_for(settings.cni)
+        pod_network = driver.examine(clients(session), network(session, lost))
+        proxy = proxy_task.result()
+    if not proxy.mode and pod_network.replaces_proxy and not settings.kube_proxy_mode:
         # No node reported a mode, but the configuration of the network shows that it replaces kube-proxy.
         proxy = proxy.model_copy(update={"mode": "none"})
-    if kubelets:
-        return _like_nodes(NetworkSnapshot(found, proxy), kubelets)
-    return NetworkSnapshot(
-        found, proxy, unknown_features=_unset_features(session.cluster.settings) if proxy.why else ()
-    )
+    if survey.nodes:
+        return _with_setup_of(NetworkSnapshot(pod_network, proxy), survey.nodes)
+    # ``proxy.why`` has the reason if no node could be read.
+    unknown_features = _unset_features(settings) if proxy.why else ()
+    return NetworkSnapshot(pod_network, proxy, unknown_features=unknown_features)
 
 
 def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) -> NetworkSnapshot:
-    """Like ``inspect``, with the kube-proxy mode and the profile of ``hosts``, which need no Node, if they run."""
-    kubelets: list[running.Running] = []
-    proxy = _first_mode(session, hosts[:_AT_ONCE], {}, [], kubelets)
-    if not (proxy and kubelets):
-        return inspect(session, state)
-    return _like_nodes(NetworkSnapshot(network(session), proxy), kubelets)
+    """Read the network, with the kube-proxy mode and the setup of ``hosts``, which need no Node.
+
+    If the hosts do not report both, Ready nodes are read instead.
+    """
+    survey = _NodeSurvey(session)
+    proxy = survey.query(hosts)
+    if proxy and survey.nodes:
+        return _with_setup_of(NetworkSnapshot(network(session), proxy), survey.nodes)
+    return inspect(session, state)
 
 
 def inspect_workers(session: Session) -> NetworkSnapshot:
     """Read the kube-proxy mode, the profile and the features from the first workers, without the API."""
-    kubelets: list[running.Running] = []
-    proxy = _first_mode(session, session.cluster.working()[:_AT_ONCE], {}, [], kubelets) or ExistingProxy()
-    if kubelets:
-        return _like_nodes(NetworkSnapshot(proxy=proxy), kubelets)
+    survey = _NodeSurvey(session)
+    proxy = survey.query(session.cluster.working()) or ExistingProxy()
+    if survey.nodes:
+        return _with_setup_of(NetworkSnapshot(proxy=proxy), survey.nodes)
     return NetworkSnapshot(proxy=proxy, profile=profiles.CIS, features=tuple(node_features.FILES))
 
 
-def _like_nodes(snapshot: NetworkSnapshot, nodes: Sequence[running.Running]) -> NetworkSnapshot:
+def _with_setup_of(snapshot: NetworkSnapshot, nodes: Sequence[running.Running]) -> NetworkSnapshot:
     """Return ``snapshot`` with the profile and the features that all ``nodes`` have."""
-    profile = profiles.of_commands("kubelet", (node.components["kubelet"] for node in nodes))
-    features = [name for name in node_features.FILES if all(node.features.get(name) for node in nodes)]
-    return snapshot._replace(profile=profile, features=tuple(features))
+    kubelet_commands = [node.components["kubelet"] for node in nodes]
+    profile = profiles.of_commands("kubelet", kubelet_commands)
+    common_features = list(node_features.FILES)
+    for node in nodes:
+        common_features = [name for name in common_features if node.features.get(name)]
+    return snapshot._replace(profile=profile, features=tuple(common_features))
 
 
 def _unset_features(settings: Settings) -> tuple[str, ...]:
-    """Return the features that a new node has to take from the running nodes."""
+    """Return the features that the inventory does not set, so that a new node takes them from the running nodes."""
     if settings.adopted:
         return ()
     names = node_features.FILES if settings.cni == "routed" else [node_features.RESERVE]
@@ -145,69 +157,82 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost:
     return found
 
 
-def _read_proxy(
-    session: Session, state: ClusterState, without: Collection[str], kubelets: list[running.Running]
-) -> ExistingProxy:
-    """Return the kube-proxy mode that a Ready master reports, or if none does, a Ready worker.
+class _NodeSurvey:
+    """Queries hosts over SSH for their kube-proxy mode; ``nodes`` collects the responses of those with a kubelet."""
 
-    Masters are queried first, since among many workers one may be down. ``kubelets`` receives the state of each.
-    """
-    problems: dict[str, str] = {}
-    without_proxy: list[str] = []
-    for group in (session.cluster.masters, session.cluster.workers):
-        hosts = [host for host in group if _is_ready(host, state, without)][:_AT_ONCE]
-        if found := _first_mode(session, hosts, problems, without_proxy, kubelets):
-            return found
-    if without_proxy and not problems:
-        return ExistingProxy(mode="none", host=", ".join(without_proxy))
-    none = [f"{', '.join(without_proxy)}: no kube-proxy runs there"] if without_proxy else []
-    return ExistingProxy(why="; ".join([*problems.values(), *none]) or "no node of the inventory is Ready")
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self.nodes: list[running.Running] = []
+        # Why a host reported no mode, by its name.
+        self._problems: dict[str, str] = {}
+        self._hosts_without_proxy: list[str] = []
 
+    def read_proxy(self, state: ClusterState, excluded: Collection[str]) -> ExistingProxy:
+        """Return the kube-proxy mode that a Ready master reports, or else a Ready worker, or why it is unknown.
 
-def _first_mode(
-    session: Session,
-    hosts: Sequence[Host],
-    problems: dict[str, str],
-    without_proxy: list[str],
-    kubelets: list[running.Running],
-) -> ExistingProxy | None:
-    """Return the first mode that a host reports; record the other hosts in ``without_proxy`` or ``problems``."""
-    problems |= {host.name: f"{host.name}: no answer in {limit_text(SECONDS)}" for host in hosts}
-    with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
-        pending = {pool.submit(running.inspect, session.ssh, host, etcd=False): host.name for host in hosts}
-        for future in as_completed(pending, timeout=scaled(SECONDS)):
-            name = pending[future]
-            try:
-                host_state = future.result()
-            except ScalerError as e:
-                problems[name] = e.message
-                continue
-            if "kubelet" in host_state.components:
-                kubelets.append(host_state)
-            if "kube-proxy" not in host_state.components and host_state.proxy_mode and not host_state.proxy_fails:
-                return ExistingProxy(mode="none", host=name, in_pods=True)
-            if host_state.proxy_mode:
-                return ExistingProxy(
-                    mode=host_state.proxy_mode,
-                    scheduler=_scheduler(host_state),
-                    host=name,
-                    fails=host_state.proxy_fails,
-                    without_tokens=name if host_state.refuses_tokens else "",
-                )
-            if host_state.proxy_fails:
-                problems[name] = f"{name}: kube-proxy.service fails"
-            elif "kube-proxy" in host_state.components:
-                problems[name] = f"{name}: kube-proxy does not report its mode"
-            else:
-                del problems[name]
-                without_proxy.append(name)
-    return None
+        Masters are queried first, since among many workers one may be down.
+        """
+        cluster = self._session.cluster
+        ready = {node.name for node in state.nodes if node.ready and node.name not in excluded}
+        for group in (cluster.masters, cluster.workers):
+            proxy = self.query([host for host in group if host.name in ready])
+            if proxy:
+                return proxy
+        reasons = list(self._problems.values())
+        if self._hosts_without_proxy:
+            names = ", ".join(self._hosts_without_proxy)
+            if not reasons:
+                return ExistingProxy(mode="none", host=names)
+            reasons.append(f"{names}: no kube-proxy runs there")
+        return ExistingProxy(why="; ".join(reasons) or "no node of the inventory is Ready")
 
+    def query(self, hosts: Sequence[Host]) -> ExistingProxy | None:
+        """Query the first few ``hosts`` in parallel; return the first kube-proxy mode that one reports in time."""
+        hosts = hosts[:_AT_ONCE]
+        # A host counts as silent until it has answered.
+        for host in hosts:
+            self._problems[host.name] = f"{host.name}: no answer in {limit_text(SECONDS)}"
+        with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
+            tasks = {pool.submit(running.inspect, self._session.ssh, host, etcd=False): host.name for host in hosts}
+            for task in as_completed(tasks, timeout=scaled(SECONDS)):
+                name = tasks[task]
+                try:
+                    host_state = task.result()
+                except ScalerError as e:
+                    self._problems[name] = e.message
+                    continue
+                if "kubelet" in host_state.components:
+                    self.nodes.append(host_state)
+                if host_state.proxy_mode:
+                    return _proxy_of(name, host_state)
+                self._record_missing_mode(name, host_state)
+        return None
 
-def _is_ready(host: Host, state: ClusterState, without: Collection[str]) -> bool:
-    node = state.node(host.name)
-    return host.name not in without and node is not None and node.ready
+    def _record_missing_mode(self, name: str, host_state: running.Running) -> None:
+        """Record why host ``name`` answered without a mode; it is no problem if the host has no kube-proxy."""
+        if host_state.proxy_fails:
+            self._problems[name] = f"{name}: kube-proxy.service fails"
+        elif "kube-proxy" in host_state.components:
+            self._problems[name] = f"{name}: kube-proxy does not report its mode"
+        else:
+            del self._problems[name]
+            self._hosts_without_proxy.append(name)
 
 
-def _scheduler(host_state: running.Running) -> str:
-    return (host_state.proxy_scheduler or proxies.DEFAULT_SCHEDULER) if host_state.proxy_mode == "ipvs" else ""
+def _proxy_of(name: str, host_state: running.Running) -> ExistingProxy:
+    """Describe the kube-proxy of host ``name``, which has reported a mode."""
+    is_service = "kube-proxy" in host_state.components or host_state.proxy_fails
+    if not is_service:
+        # kube-proxy runs in a pod, so scaler installs none.
+        return ExistingProxy(mode="none", host=name, in_pods=True)
+    scheduler = ""
+    if host_state.proxy_mode == "ipvs":
+        scheduler = host_state.proxy_scheduler or proxies.DEFAULT_SCHEDULER
+    host_refusing_tokens = name if host_state.refuses_tokens else ""
+    return ExistingProxy(
+        mode=host_state.proxy_mode,
+        scheduler=scheduler,
+        host=name,
+        fails=host_state.proxy_fails,
+        without_tokens=host_refusing_tokens,
+    )

@@ -30,13 +30,19 @@ _OTHERS_SECONDS = 0.3
 
 def choose(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], becomes: str) -> dict[str, list[Host]]:
     """Return the Ready nodes to compare each of ``hosts`` with; for a worker, those of its pool if there are any."""
-    ready = {node.name for node in state.nodes if node.ready} - {host.name for host in hosts}
-    masters = [each for each in cluster.masters if each.name in ready and becomes != "etcd"]
-    workers = [each for each in cluster.working() if each.name in ready and becomes == "workers"]
+    if becomes == "etcd":
+        return {host.name: [] for host in hosts}
+    new_names = {host.name for host in hosts}
+    ready = {node.name for node in state.nodes if node.ready and node.name not in new_names}
+    masters = [master for master in cluster.masters if master.name in ready]
+    if becomes != "workers":
+        return {host.name: masters[:PER_HOST] for host in hosts}
+    workers = [worker for worker in cluster.working() if worker.name in ready]
     chosen = {}
     for host in hosts:
-        same_pool = [each for each in workers if each.pool == host.pool]
-        chosen[host.name] = (same_pool or workers or masters)[:PER_HOST]
+        same_pool = [worker for worker in workers if worker.pool == host.pool]
+        most_similar = same_pool or workers or masters
+        chosen[host.name] = most_similar[:PER_HOST]
     return chosen
 
 
@@ -44,6 +50,7 @@ class NodeSamples:
     """Reads the ``chosen`` nodes of all new hosts in ``pool``, each once."""
 
     def __init__(self, pool: Threads, ssh: Ssh, chosen: Mapping[str, list[Host]], resolv_confs: list[str]) -> None:
+        """Start to read the nodes that were ``chosen`` for each new host; a shared node is read once."""
         self._chosen = chosen
         self._reads: dict[str, Future[NodeSetup | ScalerError]] = {}
         for nodes in chosen.values():
@@ -52,20 +59,24 @@ class NodeSamples:
                     self._reads[node.name] = pool.submit(_read, ssh, node, resolv_confs)
 
     def wait(self) -> None:
-        """Wait briefly for the nodes that have not answered yet."""
+        """Wait until the first node has answered, then briefly for the others; both waits have a timeout."""
         wait(self._reads.values(), scaled(_FIRST_SECONDS), FIRST_COMPLETED)
         wait(self._reads.values(), scaled(_OTHERS_SECONDS))
 
     def of(self, host: Host) -> tuple[dict[str, NodeSetup], list[Finding]]:
-        """Return the nodes for ``host`` that have answered, by name; and a warning if none has."""
-        setups, errors = {}, []
+        """Return the setups of the nodes to compare ``host`` with, by name; and a warning if none could be read."""
+        setups = {}
+        errors = []
         for node in self._chosen[host.name]:
-            read = self._reads[node.name]
-            result = read.result() if read.done() and not read.cancelled() else None
+            task = self._reads[node.name]
+            if not task.done() or task.cancelled():
+                errors.append(f"{node.name} did not answer in time")
+                continue
+            result = task.result()
             if isinstance(result, NodeSetup):
                 setups[node.name] = result
             else:
-                errors.append(result.message if result else f"{node.name} did not answer in time")
+                errors.append(result.message)
         if setups or not errors:
             return setups, []
         message = f"its runtime and mount helpers are not compared with a running node: {'; '.join(errors)}"
@@ -73,5 +84,7 @@ class NodeSamples:
 
 
 def _read(ssh: Ssh, node: Host, resolv_confs: list[str]) -> NodeSetup | ScalerError:
-    function, request = "node.setup.read_running", {"resolv_confs": resolv_confs}
+    """Return the setup of a running ``node``, or the error if it cannot be read."""
+    function = "node.setup.read_running"
+    request = {"resolv_confs": resolv_confs}
     return catch_error(lambda: host_script.read(ssh, node, function, request, NodeSetup, failed="it could not be read"))

@@ -21,9 +21,11 @@ MAX_PODS = 3000
 
 
 def read(kube: Kube, node: str = "") -> list[AddressedPod]:
-    """Return the unfinished pods of ``node``, or the first of the cluster; none for a job that may not list pods."""
+    """Return up to MAX_PODS unfinished pods of ``node``, or of all nodes; none without the right to list pods."""
     # A pod is Pending, and has its address, while its init containers run.
-    fields = "status.phase!=Succeeded,status.phase!=Failed" + (f",spec.nodeName={node}" if node else "")
+    fields = "status.phase!=Succeeded,status.phase!=Failed"
+    if node:
+        fields += f",spec.nodeName={node}"
     try:
         return list(islice(kube.scan(resources.PODS, AddressedPod, fields=fields), MAX_PODS))
     except ForbiddenError:
@@ -33,9 +35,13 @@ def read(kube: Kube, node: str = "") -> list[AddressedPod]:
 def find_strays(pods: Iterable[AddressedPod], nodes: Iterable[Node], settings: Settings) -> dict[str, dict[str, str]]:
     """Return, by node, the address of each pod that lies outside the Node's pod CIDRs."""
     cidrs = {node.name: node.spec.pod_cidrs for node in nodes}
-    found: dict[str, dict[str, str]] = {}
+    strays: dict[str, dict[str, str]] = {}
     for pod in pods:
-        for address in () if pod.host_network else pod.addresses:
-            if is_stray(address.ip, cidrs.get(pod.node, ()), settings.pod_networks):
-                found.setdefault(pod.node, {}).setdefault(pod.key, address.ip)
-    return found
+        if pod.host_network:
+            continue
+        node_cidrs = cidrs.get(pod.node, ())
+        for address in pod.addresses:
+            if is_stray(address.ip, node_cidrs, settings.pod_networks):
+                strays_of_node = strays.setdefault(pod.node, {})
+                strays_of_node.setdefault(pod.key, address.ip)
+    return strays

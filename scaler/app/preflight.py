@@ -40,7 +40,9 @@ _SAMPLE = 2
 
 def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
     """Return the ``errors`` of hosts as findings of the check "system"."""
-    return [Finding(check="system", host=name, message=e.message, remedy=e.hint) for name, e in errors.items()]
+    return [
+        Finding(check="system", host=name, message=error.message, remedy=error.hint) for name, error in errors.items()
+    ]
 
 
 # Checks whose findings are ignored on a host that already runs components of the cluster.
@@ -67,62 +69,123 @@ def inspect(  # noqa: PLR0913 - all but three are named
     ``existing`` returns the state of the cluster's network and kube-proxy; it is called after the hosts were probed.
     """
 
-    def read(host: Host) -> probe.Probed:
+    def probe_host(host: Host) -> probe.Probed:
         addresses.must_be_known([host])
-        wanted = probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
-        return probe.read(session.ssh, host, wanted)
+        request = probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
+        return probe.read(session.ssh, host, request)
 
-    chosen = node_samples.choose(session.cluster, state, hosts, becomes)
+    # Read the new hosts, and meanwhile a few running nodes to compare them with.
+    sample_nodes = node_samples.choose(session.cluster, state, hosts, becomes)
     resolv_confs = resolv_conf.files_to_read(session.cluster, hosts, model)
     with Threads(node_samples.PER_HOST * len(hosts), wait_on_exit=False) as pool:
-        samples = node_samples.NodeSamples(pool, session.ssh, chosen, resolv_confs)
-        results = on_each(hosts, read)
-        seen = existing()
+        samples = node_samples.NodeSamples(pool, session.ssh, sample_nodes, resolv_confs)
+        results = on_each(hosts, probe_host)
+        snapshot = existing()
         samples.wait()
-    findings, probed = [], {}
+    probed, findings = _split_results(hosts, results)
+    probed_hosts = [host for host in hosts if host.name in probed]
+    routes_of_site = _site_routes(session, state, probed)
+    fenced_addresses = fenced.read(session.cluster)
+    ca_digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
+
+    # Check each host that could be read.
+    for host in probed_hosts:
+        facts, clock = probed[host.name]
+        other_new_hosts = [(other, probed[other.name].facts) for other in probed_hosts if other.name != host.name]
+        running_nodes, sample_warnings = samples.of(host)
+        subject = NewHost(
+            host=host,
+            facts=facts,
+            clock=clock,
+            cluster=session.cluster,
+            state=state,
+            others=tuple(other_new_hosts),
+            ca_digest=ca_digest,
+            becomes=becomes,
+            network=snapshot.network,
+            existing=snapshot.proxy,
+            model=model,
+            glibc=_glibc(session, host, becomes, model),
+            site_routes=routes_of_site,
+            running=running_nodes,
+            features=snapshot.features,
+        )
+        host_findings = preflight.examine(subject, prepare=session.may_prepare)
+        _record_in_session(session, subject, host_findings, probe_host)
+        if host.address in fenced_addresses:
+            # The masters drop connections from a fenced address until the plan's step lifts the fence.
+            host_findings = [finding for finding in host_findings if finding.check != "reach"]
+        findings += host_findings + sample_warnings
+    return findings
+
+
+def _split_results(
+    hosts: Sequence[Host], results: Mapping[str, probe.Probed | ScalerError]
+) -> tuple[dict[str, probe.Probed], list[Finding]]:
+    """Return the successful probes by host, and a finding for each host whose probe failed."""
+    probed = {}
+    findings = []
     for host in hosts:
         result = results[host.name]
         if isinstance(result, ScalerError):
             findings.append(Finding(check=result.kind, host=host.name, message=result.message, remedy=result.hint))
         else:
             probed[host.name] = result
-            session.machine_ids[host.name] = result.facts.machine_id
-    of_site, blocked = _site_routes(session, state, probed), fenced.read(session.cluster)
-    digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
+    return probed, findings
 
-    def recheck(subject: NewHost, checks: Collection[str]) -> list[Finding]:
-        facts, clock = read(subject.host)
-        found = preflight.examine(subject._replace(facts=facts, clock=clock), prepare=True)
-        return [finding for finding in found if finding.check in checks]
 
-    for host in hosts:
-        if host.name in probed:
-            others = tuple((o, probed[o.name].facts) for o in hosts if o.name in probed and o.name != host.name)
-            facts, clock = probed[host.name]
-            about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
-            running, not_compared = samples.of(host)
-            glibc = _glibc(session, host, becomes, model)
-            subject = NewHost(host, facts, clock, *about, glibc, of_site, running, seen.features)
-            if subject.ours or (facts.leftovers and not facts.receipt and session.cluster.settings.adopted):
-                session.installed.add(host.name)
-            found = preflight.examine(subject, prepare=session.may_prepare) + not_compared
-            if checks := {finding.check for finding in found if finding.preparation}:
-                # A package may be the runtime, whose version is known only afterwards.
-                session.rechecks[host.name] = partial(recheck, subject, {*checks, "reboot", "runtime"})
-            # The masters drop connections from a fenced address until the plan's step lifts the fence.
-            findings += [each for each in found if each.check != "reach" or host.address not in blocked]
-    return findings
+def _record_in_session(
+    session: Session, subject: NewHost, findings: Sequence[Finding], probe_host: Callable[[Host], probe.Probed]
+) -> None:
+    """Record the host's machine ID, whether it has a node installed, and the checks to repeat after its preparation."""
+    name = subject.host.name
+    facts = subject.facts
+    session.machine_ids[name] = facts.machine_id
+    # On an adopted cluster, a node's files without scaler's receipt may be from the cluster's installer.
+    if subject.ours or (session.cluster.settings.adopted and facts.leftovers and not facts.receipt):
+        session.installed.add(name)
+    checks_to_repeat = {finding.check for finding in findings if finding.preparation}
+    if checks_to_repeat:
+        # An installed package may be the runtime, whose version is known only afterwards.
+        checks_to_repeat |= {"reboot", "runtime"}
+        session.rechecks[name] = partial(_repeat_checks, subject, checks_to_repeat, probe_host)
+
+
+def _repeat_checks(
+    subject: NewHost, checks: Collection[str], probe_host: Callable[[Host], probe.Probed]
+) -> list[Finding]:
+    """Probe the host of ``subject`` again, and return the findings of ``checks``."""
+    facts, clock = probe_host(subject.host)
+    findings = preflight.examine(subject._replace(facts=facts, clock=clock), prepare=True)
+    return [finding for finding in findings if finding.check in checks]
 
 
 def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, probe.Probed]) -> dict[str, str]:
-    """Return a Ready node for each route that is not of Kubernetes; read nodes only if a new host has an overlap."""
-    cluster, ready = session.cluster, {node.name for node in state.nodes if node.ready}
-    if not any(any(routes.overlapping(probed[name].facts.routes, cluster.settings)) for name in probed.keys() - ready):
+    """Return the routes of running nodes that Kubernetes did not create, each with the name of a node that has it.
+
+    Nodes are read only if a route of a new host overlaps the cluster's networks.
+    """
+    cluster = session.cluster
+    ready = {node.name for node in state.nodes if node.ready}
+
+    def has_overlap(name: str) -> bool:
+        return any(routes.overlapping(probed[name].facts.routes, cluster.settings))
+
+    if not any(has_overlap(name) for name in probed if name not in ready):
         return {}
-    groups = ([host for host in group if host.name in ready] for group in (cluster.masters, cluster.workers))
-    of_nodes = {each.address for node in state.nodes for each in node.status.addresses}
-    found = on_each([x for group in groups for x in group[:_SAMPLE]], lambda x: site_routes(session.ssh, x, of_nodes))
-    return {route: name for name, own in found.items() if not isinstance(own, ScalerError) for route in own}
+    masters = [host for host in cluster.masters if host.name in ready]
+    workers = [host for host in cluster.workers if host.name in ready]
+    node_addresses: set[str] = set()
+    for node in state.nodes:
+        node_addresses.update(entry.address for entry in node.status.addresses)
+    sample = masters[:_SAMPLE] + workers[:_SAMPLE]
+    results = on_each(sample, lambda host: site_routes(session.ssh, host, node_addresses))
+    node_by_route = {}
+    for name, result in results.items():
+        if not isinstance(result, ScalerError):
+            for route in result:
+                node_by_route[route] = name
+    return node_by_route
 
 
 def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerModel | None) -> bytes:
@@ -130,26 +193,30 @@ def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerMode
     settings = session.cluster.settings
     if model or not ca:
         return ca
-    return node_ca(settings, master=False) if becomes == "workers" else session.installer.masters.ca_file(settings)
+    if becomes == "workers":
+        return node_ca(settings, master=False)
+    return session.installer.masters.ca_file(settings)
 
 
 def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | None) -> dict[str, str]:
-    """Return the glibc that each program of the model needs, or containerd and runc from the store."""
+    """Return the oldest glibc that each program of the worker model needs; without a model, containerd and runc."""
     if model:
-        return {path: needs.glibc for path, each in model.programs.items() if (needs := binaries.needs(each))}
-    settings, masters = session.cluster.settings, session.installer.masters
-    files = (
-        worker_binaries(settings.for_host(host))
-        if becomes == "workers"
-        else masters.store_binaries(settings, [host], becomes)
-    )
+        requirements = {path: binaries.needs(program) for path, program in model.programs.items()}
+        return {path: requirement.glibc for path, requirement in requirements.items() if requirement}
+    settings = session.cluster.settings
+    if becomes == "workers":
+        files = worker_binaries(settings.for_host(host))
+    else:
+        files = session.installer.masters.store_binaries(settings, [host], becomes)
     needed: dict[str, str] = {}
     for binary in files:
         if binary.component in {"containerd", "containerd-static", "runc"}:
             # A file that is missing is reported when the store is verified.
             with suppress(ScalerError):
-                found = glibc_needed(str(session.store.path(binary)))
-                needed[binary.component] = max(needed.get(binary.component, ""), found, key=versions.parts)
+                version = glibc_needed(str(session.store.path(binary)))
+                # A component can have several files; the highest version counts.
+                highest_so_far = needed.get(binary.component, "")
+                needed[binary.component] = max(highest_so_far, version, key=versions.parts)
     return needed
 
 
@@ -166,9 +233,10 @@ def with_fence(session: Session, plan: Plan) -> Plan:
 
 
 def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], to_boot: Collection[str] = ()) -> Plan:
-    """Return ``plan`` with the steps that admit and prepare its hosts, if that is allowed and a host may need it."""
+    """Return ``plan`` with the steps that update the fence and, if scaler may prepare hosts, fix ``findings``."""
     plan = with_fence(session, plan)
     if not session.may_prepare:
         return plan
-    of_balancers = host_checks.missing_balancers(session.ssh, session.cluster, plan)
-    return prepare_hosts.add_step(plan, preflight.preparations([*findings, *of_balancers]), to_boot)
+    balancer_findings = host_checks.missing_balancers(session.ssh, session.cluster, plan)
+    preparations = preflight.preparations([*findings, *balancer_findings])
+    return prepare_hosts.add_step(plan, preparations, to_boot)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import networks, pod_addresses
 from scaler.errors import PreflightError, ScalerError
@@ -24,6 +24,19 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState, Node
 
 
+class _PodCidrs(NamedTuple):
+    """Classify the pod CIDRs that a host uses."""
+
+    # Written in a file of another installer, which scaler does not change.
+    fixed: list[str]
+    # Given to the host's new Node.
+    kept: tuple[str, ...]
+    # Not those of its Node; these can also be addresses of pods.
+    stale: list[str]
+    # Without a route on the host.
+    unrouted: list[str]
+
+
 @dataclass
 class RejoinFinder:
     """Collect the ``rejoins`` of hosts, and as ``findings`` what their plan has to say, or why a host is refused."""
@@ -35,15 +48,21 @@ class RejoinFinder:
     findings: list[Finding] = field(default_factory=list)
 
     def inspect(self, hosts: Sequence[Host], *, without_role: Container[str] = ()) -> None:
-        """Read ``hosts`` in parallel; one that needs no rejoin is left out, unless its Node is ``without_role``."""
+        """Read ``hosts`` in parallel, and record a rejoin or a refusal for each host that has to join again.
+
+        ``without_role`` names the Nodes that have yet to get the role of a master.
+        """
         results = on_each(hosts, lambda host: installed_node.read(self.session.ssh, host))
         for host in hosts:
-            node, result = self.state.node(host.name), results[host.name]
-            needed = node is None or host.name in without_role or BEFORE_ANNOTATION in node.metadata.annotations
+            node = self.state.node(host.name)
+            result = results[host.name]
+            rejoin_is_unfinished = node is not None and BEFORE_ANNOTATION in node.metadata.annotations
+            must_rejoin = node is None or host.name in without_role or rejoin_is_unfinished
             try:
                 if not isinstance(result, ScalerError):
-                    self._decide(host, node, result, needed=needed)
-                elif needed or (node and self._stray_pods(node)):
+                    self._decide(host, node, result, must_rejoin=must_rejoin)
+                # A host that cannot be read is refused only if the API shows that it has to join again.
+                elif must_rejoin or (node and self._stray_pods(node)):
                     self._refuse(host, result)
             except ScalerError as e:
                 self._refuse(host, e)
@@ -51,60 +70,93 @@ class RejoinFinder:
     def _refuse(self, host: Host, error: ScalerError) -> None:
         self.findings.append(Finding(check="rejoin", host=host.name, message=error.message, remedy=error.hint))
 
-    def _decide(self, host: Host, node: Node | None, installed: InstalledNode, *, needed: bool) -> None:
+    def _decide(self, host: Host, node: Node | None, installed: InstalledNode, *, must_rejoin: bool) -> None:
+        """Record a rejoin and a warning for ``host``, if it ``must_rejoin`` or its pod network is broken.
+
+        Raises PreflightError if the repair would have to change a file of another installer.
+        """
         settings = self.session.cluster.settings
-        has_receipt = installed.claim.get("node") == host.name
-        keeps_files = settings.masters_from_reference if self.as_masters else settings.adopted and not has_receipt
-        used = self._used_cidrs(installed)
-        fixed = [cidr for cidr in used if keeps_files and cidr in installed.configured]
-        kept = () if node else self._if_free(fixed or used)
-        if node:
-            stale = [cidr for cidr in used if is_stray(cidr, node.spec.pod_cidrs, settings.pod_networks)]
-            stale = stale or self._stray_pods(node)
+        installed_by_scaler = installed.claim.get("node") == host.name
+        keeps_files = self._keeps_files(installed_by_scaler=installed_by_scaler)
+        cidrs = self._classify_cidrs(node, installed, keeps_files=keeps_files)
+        network_is_broken = bool(cidrs.stale or cidrs.unrouted)
+        if not must_rejoin and not network_is_broken:
+            return
+        if keeps_files:
+            is_of_this_cluster = installed_node.has_own_kubelet(self.session.ssh, host, settings)
         else:
-            stale = [cidr for cidr in used if cidr not in kept]
-        unrouted = [cidr for cidr in used if cidr in installed.unrouted]
-        if not (needed or stale or unrouted):
+            is_of_this_cluster = installed_by_scaler or node is not None
+        if not is_of_this_cluster:
             return
-        if keeps_files and not installed_node.has_own_kubelet(self.session.ssh, host, settings):
-            return
-        if not (keeps_files or has_receipt or node):
-            return
-        if set(stale) & set(fixed):
-            raise self._fixed_cidr_error(host, node, fixed)
-        rejoin = self.rejoins[host.name] = Rejoin(
-            kept_cidrs=kept,
-            # Some networks have neither a bridge nor a file that shows the pod CIDR.
-            resets_pod_network=bool(stale or unrouted) or (self._uses_node_cidrs and not (node or kept)),
+        if set(cidrs.stale) & set(cidrs.fixed):
+            raise self._fixed_cidr_error(host, node, cidrs.fixed)
+        # Some networks have neither a bridge nor a file that shows the old pod CIDR, so any new CIDR needs a reset.
+        gets_new_cidr = node is None and not cidrs.kept
+        rejoin = Rejoin(
+            kept_cidrs=cidrs.kept,
+            resets_pod_network=network_is_broken or (self._uses_node_cidrs and gets_new_cidr),
             keeps_files=keeps_files,
             moves_kubelet=self._moves_kubelet(host, installed),
             stays_cordoned=node is not None and was_cordoned(node),
         )
-        message = _describe(node, rejoin, stale)
-        if unrouted:
-            message = f"the host has no route to its own pods in {unrouted[0]}; {message}"
+        self.rejoins[host.name] = rejoin
+        message = _describe(node, rejoin, cidrs)
         self.findings.append(Finding(check="rejoin", host=host.name, message=message, warning=True))
+
+    def _keeps_files(self, *, installed_by_scaler: bool) -> bool:
+        """Return whether a host rejoins with its files unchanged, which happens only on adopted clusters."""
+        settings = self.session.cluster.settings
+        if self.as_masters:
+            return settings.masters_from_reference
+        return settings.adopted and not installed_by_scaler
+
+    def _classify_cidrs(self, node: Node | None, installed: InstalledNode, *, keeps_files: bool) -> _PodCidrs:
+        """Compare the pod CIDRs that a host uses with those of its ``node``, or that a new Node can get."""
+        used = self._used_cidrs(installed)
+        unrouted = [cidr for cidr in used if cidr in installed.unrouted]
+        fixed = []
+        if keeps_files:
+            fixed = [cidr for cidr in used if cidr in installed.configured]
+        if node is None:
+            # The new Node gets the host's CIDRs if they are free; those in files that stay come first.
+            kept = self._free_cidrs(fixed or used)
+            stale = [cidr for cidr in used if cidr not in kept]
+        else:
+            kept = ()
+            pod_networks = self.session.cluster.settings.pod_networks
+            stale = [cidr for cidr in used if is_stray(cidr, node.spec.pod_cidrs, pod_networks)]
+            if not stale:
+                stale = self._stray_pods(node)
+        return _PodCidrs(fixed, kept, stale, unrouted)
 
     @cached_property
     def _uses_node_cidrs(self) -> bool:
+        """Return whether the CNI takes the addresses of pods from the pod CIDRs of their Node."""
         return are_from_node_cidrs(self.session.cluster.settings, networks.network(self.session))
 
     def _used_cidrs(self, installed: InstalledNode) -> list[str]:
         """Return the pod CIDRs that the host uses, first those that its running pods have."""
         pod_networks = self.session.cluster.settings.pod_networks
         used = [cidr for cidr in (*installed.on_bridges, *installed.configured) if overlaps(cidr, pod_networks)]
-        return list(dict.fromkeys(used)) if used and self._uses_node_cidrs else []
+        if not used or not self._uses_node_cidrs:
+            return []
+        return list(dict.fromkeys(used))
 
     def _stray_pods(self, node: Node) -> list[str]:
         """Return the addresses of the node's pods that lie outside its pod CIDRs."""
         pods = pod_addresses.read(self.session.kube, node.name)
-        found = pod_addresses.find_strays(pods, [node], self.session.cluster.settings)
-        return list(found[node.name].values()) if found and self._uses_node_cidrs else []
+        strays = pod_addresses.find_strays(pods, [node], self.session.cluster.settings)
+        if not strays or not self._uses_node_cidrs:
+            return []
+        return list(strays[node.name].values())
 
-    def _if_free(self, used: Sequence[str]) -> tuple[str, ...]:
+    def _free_cidrs(self, used: Sequence[str]) -> tuple[str, ...]:
         """Return one of the ``used`` CIDRs for each pod network; none, unless all of them can be given to a Node."""
-        taken = [cidr for node in self.state.nodes for cidr in node.spec.pod_cidrs]
-        taken += [cidr for rejoin in self.rejoins.values() for cidr in rejoin.kept_cidrs]
+        taken: list[str] = []
+        for node in self.state.nodes:
+            taken += node.spec.pod_cidrs
+        for rejoin in self.rejoins.values():
+            taken += rejoin.kept_cidrs
         return free_cidrs(used, taken, self.session.cluster.settings.node_masks)
 
     def _moves_kubelet(self, host: Host, installed: InstalledNode) -> bool:
@@ -113,28 +165,42 @@ class RejoinFinder:
         group = cluster.masters if self.as_masters else cluster.workers
         if cluster.settings.adopted or any(host.name == member.name for member in group):
             return False
-        wanted = f"https://{cluster.settings.endpoint_for(host, master=False)}"
-        return self.as_masters or installed.server not in {"", wanted}
+        if self.as_masters:
+            # A master's kubelet uses its own API server.
+            return True
+        worker_endpoint = cluster.settings.endpoint_for(host, master=False)
+        return bool(installed.server) and installed.server != f"https://{worker_endpoint}"
 
     def _fixed_cidr_error(self, host: Host, node: Node | None, fixed: Sequence[str]) -> PreflightError:
+        """Return the error for pod CIDRs that are ``fixed`` in a file of the host, but that its Node cannot have."""
         problem = f"another installer's file in /etc/cni/net.d has the pod CIDR {', '.join(fixed)}"
         again = "then run the same command again"
         if node is None:
             return PreflightError(f"{problem}, which is not free", hint=f"write a free pod CIDR there, {again}")
-        own = ", ".join(node.spec.pod_cidrs)
-        return PreflightError(f"{problem}, its Node has {own}", hint=f"write {own} there on {host.name}, {again}")
+        node_cidrs = ", ".join(node.spec.pod_cidrs)
+        return PreflightError(
+            f"{problem}, its Node has {node_cidrs}", hint=f"write {node_cidrs} there on {host.name}, {again}"
+        )
 
 
-def _describe(node: Node | None, rejoin: Rejoin, stale: Sequence[str]) -> str:
-    parts = ["its Node is kept" if node else "it is still installed as a node, but has no Node"]
+def _describe(node: Node | None, rejoin: Rejoin, cidrs: _PodCidrs) -> str:
+    """Return the plan's warning on why a host joins again, and what happens to it."""
+    parts = []
+    if cidrs.unrouted:
+        parts.append(f"the host has no route to its own pods in {cidrs.unrouted[0]}")
+    parts.append("its Node is kept" if node else "it is still installed as a node, but has no Node")
     if rejoin.kept_cidrs:
         parts.append(f"the new Node gets the host's pod CIDR {', '.join(rejoin.kept_cidrs)}")
-    if stale:
-        why = f"but its Node has {', '.join(node.spec.pod_cidrs)}" if node else "which the new Node cannot have"
-        parts.append(f"the host uses {', '.join(stale[:2])}, {why}")
+    if cidrs.stale:
+        examples = ", ".join(cidrs.stale[:2])
+        if node:
+            parts.append(f"the host uses {examples}, but its Node has {', '.join(node.spec.pod_cidrs)}")
+        else:
+            parts.append(f"the host uses {examples}, which the new Node cannot have")
     if rejoin.resets_pod_network:
         parts.append("pods outside the Node's pod CIDR restart with new addresses")
     parts.append("its kubelet restarts" if rejoin.keeps_files else "its files are updated, and its kubelet restarts")
     if rejoin.stays_cordoned:
         parts.append("it stays cordoned")
-    return "; ".join([*parts, "a rollback leaves it installed"])
+    parts.append("a rollback leaves it installed")
+    return "; ".join(parts)

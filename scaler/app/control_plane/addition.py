@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from scaler.app.session import Session
-    from scaler.install.masters import Group
+    from scaler.install.masters import Addition, Group
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host
     from scaler.model.rejoin import Rejoin
@@ -70,41 +70,38 @@ def inspect(
     installer.check_local_files(cluster, hosts, becomes, session.clock.now())
     if why := etcd_versions.refusal(cluster.settings.etcd_version):
         raise GuardError(why, hint="upgrade etcd first")
+
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
+    lost_peer_urls = [etcd_health.peer_url(host) for host in lost]
     with Threads(3) as pool:
-        going = [etcd_health.peer_url(host) for host in lost] if lost else None
-        etcd = pool.submit(
-            etcd_health.wait_until_stable, session.etcd, session.clock, session.own_members(), going=going
+        etcd_task = pool.submit(
+            etcd_health.wait_until_stable,
+            session.etcd,
+            session.clock,
+            session.own_members(),
+            going=lost_peer_urls or None,
         )
-        binaries = pool.submit(
-            session.store.verify, installer.store_binaries(cluster.settings, hosts, becomes), progress
-        )
-        inspected = pool.submit(_inspect_cluster, session, hosts, becomes, lost, progress)
+        binaries = installer.store_binaries(cluster.settings, hosts, becomes)
+        binaries_task = pool.submit(session.store.verify, binaries, progress)
+        cluster_task = pool.submit(_inspect_cluster, session, hosts, becomes, lost, progress)
         # If etcd is unhealthy, most other checks fail too: report the cause and not its effects.
-        etcd_state = etcd.result()
-        snapshot = inspected.result()
-        binaries.result()
+        etcd_state = etcd_task.result()
+        snapshot = cluster_task.result()
+        binaries_task.result()
+
     if lost:
-        _others_must_be_healthy(etcd_state, going or [])
+        _others_must_be_healthy(etcd_state, lost_peer_urls)
     session.stable_at = session.clock.monotonic()
     if difference := etcd_health.data_difference(session.etcd, etcd_state):
         raise GuardError(difference, hint="find the inconsistent member first; nothing was changed")
-    wrong = [s.version for s in etcd_state.status.values() if s.version.split(".")[:2] != _minor(cluster)]
-    if wrong:
-        raise PreflightError(
-            f"the inventory's etcd_version {cluster.settings.etcd_version} is not the cluster's {wrong[0]}",
-            hint="set etcd_version to the minor version of the running members",
-        )
-    settings = cluster.settings
-    old = etcd_versions.check_kubernetes(settings.etcd_version, settings.kubernetes_version)
-    return snapshot._replace(warnings=(*snapshot.warnings, *etcd_versions.known_issues(settings.etcd_version), *old))
+    version_warnings = _check_etcd_version(cluster, etcd_state)
+    return snapshot._replace(warnings=(*snapshot.warnings, *version_warnings))
 
 
-def _others_must_be_healthy(state: EtcdState, going: Collection[str]) -> None:
+def _others_must_be_healthy(state: EtcdState, lost_peer_urls: Collection[str]) -> None:
     """Raise GuardError if a member is down that is not being removed: then no member can be added."""
-    unhealthy = [
-        m.called for m in state.voting_members if m.id not in state.healthy and not set(going) & set(m.peer_urls)
-    ]
+    staying = [member for member in state.voting_members if set(member.peer_urls).isdisjoint(lost_peer_urls)]
+    unhealthy = [member.called for member in staying if member.id not in state.healthy]
     if unhealthy:
         raise GuardError(
             f"{', '.join(unhealthy)} is down too: no member can be added then",
@@ -112,8 +109,21 @@ def _others_must_be_healthy(state: EtcdState, going: Collection[str]) -> None:
         )
 
 
-def _minor(cluster: Cluster) -> list[str]:
-    return cluster.settings.etcd_version.split(".")[:2]
+def _check_etcd_version(cluster: Cluster, state: EtcdState) -> list[str]:
+    """Return warnings about the inventory's version of etcd; raises PreflightError if a member has another minor."""
+    version = cluster.settings.etcd_version
+    for status in state.status.values():
+        if _major_and_minor(status.version) != _major_and_minor(version):
+            raise PreflightError(
+                f"the inventory's etcd_version {version} is not the cluster's {status.version}",
+                hint="set etcd_version to the minor version of the running members",
+            )
+    compatibility_warnings = etcd_versions.check_kubernetes(version, cluster.settings.kubernetes_version)
+    return [*etcd_versions.known_issues(version), *compatibility_warnings]
+
+
+def _major_and_minor(version: str) -> list[str]:
+    return version.split(".")[:2]
 
 
 def _inspect_cluster(
@@ -125,62 +135,120 @@ def _inspect_cluster(
 ) -> ClusterSnapshot:
     """Read nodes, masters, load balancers and the new hosts; raises PreflightError with the problems."""
     cluster = session.cluster
+    installer = session.installer.masters
+    names = [host.name for host in hosts]
+    lost_names = [host.name for host in lost]
+    member_names = {host.name for host in getattr(cluster, becomes)}
+    new_hosts = [host for host in hosts if host.name not in member_names]
+
+    # Check the running cluster.
+    state = _read_state(session, becomes)
+    if becomes == "masters":
+        _check_kubernetes_version(cluster, state)
+    installer.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
+    running_hosts = parity.RunningHosts(session, becomes, lost)
+    table = _read_membership(session, hosts, becomes, lost)
+    warnings = check_membership(table, cluster, new=names, leaving=lost_names)
+    serving = table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
+    network = networks.NetworkSnapshot()
+    if becomes == "masters" and hosts:
+        not_serving = [host for host in new_hosts if host.name not in serving]
+        promotion.must_be_possible(cluster, state, not_serving)
+        lost_members = lost if cluster.own_etcd else ()
+        network = networks.inspect(session, state, without=names + lost_names, lost=lost_members)
+
+    # Check the new hosts.
+    addition = running_hosts.addition_of(new_hosts)
+    build = MasterBuild()
+    findings: list[Finding] = []
+    if new_hosts:
+        build = installer.prepare_build(session, _without_nodes(state, lost_names), addition, progress)
+        findings = _run_preflight(session, state, addition, build, network)
+    rejoin_finder = _find_rejoins(session, state, addition)
+    findings = _without_expected(findings + rejoin_finder.findings, serving)
+    warnings += [*build.warnings, *network.warnings]
+    warnings += preflight.must_pass(findings)
+    warnings += running_hosts.check(addition)
+
+    # New hosts inherit the profile of the running control plane, not that of the kubelets.
+    existing = network._replace(profile=running_hosts.profile).existing_nodes
+    return ClusterSnapshot(state, table, tuple(warnings), existing, build, tuple(findings), rejoin_finder.rejoins)
+
+
+def _read_state(session: Session, becomes: Group) -> ClusterState:
+    """Read the cluster from its API; if that is unreachable, check whether the load balancers are the cause."""
     try:
-        state = kube.inspect(session.kube)
+        return kube.inspect(session.kube)
     except UnreachableError:
         balancer_checks.explain_outage(session.context_for_planning(ADD_COMMANDS[becomes]))
         raise
-    if becomes == "masters":
-        check_version_skew(cluster, state)
-        if versions.minor(cluster.settings.kubernetes_version) != versions.minor(state.server_version):
-            raise PreflightError(
-                f"the inventory's kubernetes_version {cluster.settings.kubernetes_version} is not the masters' "
-                f"{state.server_version}",
-                hint="set kubernetes_version to the version of the running masters",
-            )
-    session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
-    running = parity.RunningHosts(session, becomes, lost)
-    dead = tuple(host.name for host in lost)
-    context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), adds_to=becomes, dead=dead)
+
+
+def _check_kubernetes_version(cluster: Cluster, state: ClusterState) -> None:
+    """Raise PreflightError unless a new master would get the minor version of the running masters."""
+    check_version_skew(cluster, state)
+    version = cluster.settings.kubernetes_version
+    if versions.minor(version) != versions.minor(state.server_version):
+        raise PreflightError(
+            f"the inventory's kubernetes_version {version} is not the masters' {state.server_version}",
+            hint="set kubernetes_version to the version of the running masters",
+        )
+
+
+def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lost: Sequence[Host]) -> MembershipTable:
+    """Read which hosts etcd, the API servers and the load balancers list; the ``lost`` hosts are not contacted."""
+    lost_names = tuple(host.name for host in lost)
+    context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), adds_to=becomes, dead=lost_names)
     with balancer_checks.as_preflight_error():
         # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
-        table = membership.inspect(context, everywhere=not cluster.own_etcd, configured=True)
-    warnings = check_membership(table, cluster, {host.name for host in hosts}, {host.name for host in lost})
-    listed = {host.name for host in getattr(cluster, becomes)}
-    new = [host for host in hosts if host.name not in listed]
-    # On a host that already is a voting member or a backend, the components are expected to run.
-    runs = table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
-    findings, network = [], networks.NetworkSnapshot()
-    if becomes == "masters" and hosts:
-        promotion.must_be_possible(cluster, state, [host for host in new if host.name not in runs])
-        away = [host.name for host in (*hosts, *lost)]
-        network = networks.inspect(session, state, without=away, lost=lost if cluster.own_etcd else ())
-    addition, build = running.addition_of(new), MasterBuild()
-    if new:
-        staying = state.model_copy(update={"nodes": tuple(node for node in state.nodes if node.name not in dead)})
-        build = session.installer.masters.prepare_build(session, staying, addition, progress)
-        ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
-        endpoints = [f"{master.address}:6443" for master in cluster.masters] if becomes == "masters" else []
-        findings = preflight.inspect(
-            session,
-            new,
-            state,
-            ca=ca,
-            endpoints=endpoints,
-            becomes=becomes,
-            existing=lambda: network,
-            model=build.node_source.model if build.node_source else None,
-            leftovers=build.leftovers,
-        )
+        return membership.inspect(context, everywhere=not session.cluster.own_etcd, configured=True)
+
+
+def _without_nodes(state: ClusterState, names: Collection[str]) -> ClusterState:
+    """Return ``state`` without the Nodes called ``names``."""
+    nodes = tuple(node for node in state.nodes if node.name not in names)
+    return state.model_copy(update={"nodes": nodes})
+
+
+def _run_preflight(
+    session: Session, state: ClusterState, addition: Addition, build: MasterBuild, network: networks.NetworkSnapshot
+) -> list[Finding]:
+    """Probe the hosts of ``addition``, and return the findings; a new master must reach all running API servers."""
+    cluster = session.cluster
+    api_servers = []
+    if addition.group == "masters":
+        api_servers = [f"{master.address}:6443" for master in cluster.masters]
+    model = build.node_source.model if build.node_source else None
+    return preflight.inspect(
+        session,
+        addition.hosts,
+        state,
+        ca=kubeconfig.read(cluster.settings.admin_kubeconfig).ca,
+        endpoints=api_servers,
+        becomes=addition.group,
+        existing=lambda: network,
+        model=model,
+        leftovers=build.leftovers,
+    )
+
+
+def _find_rejoins(session: Session, state: ClusterState, addition: Addition) -> RejoinFinder:
+    """Inspect the new masters that are workers or still have a node installed; not on an adopted cluster."""
     finder = RejoinFinder(session, state, as_masters=True)
-    if becomes == "masters" and not cluster.settings.masters_from_reference:
-        without_role = {node.name for node in state.nodes if not node.is_master}
-        finder.inspect([h for h in new if h.name in session.installed | without_role], without_role=without_role)
-    findings += finder.findings
-    findings = [f for f in findings if not (f.host in runs and f.check in preflight.IGNORED_ON_RUNNING_HOSTS)]
-    warnings += [*build.warnings, *network.warnings, *preflight.must_pass(findings), *running.check(addition)]
-    existing = network._replace(profile=running.profile).existing_nodes
-    return ClusterSnapshot(state, table, tuple(warnings), existing, build, tuple(findings), finder.rejoins)
+    if addition.group == "masters" and not session.cluster.settings.masters_from_reference:
+        workers = {node.name for node in state.nodes if not node.is_master}
+        installed = [host for host in addition.hosts if host.name in workers or host.name in session.installed]
+        finder.inspect(installed, without_role=workers)
+    return finder
+
+
+def _without_expected(findings: Sequence[Finding], serving: Collection[str]) -> list[Finding]:
+    """Drop the findings that are expected on a host that is ``serving`` already, such as ports in use."""
+    return [
+        finding
+        for finding in findings
+        if finding.host not in serving or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
+    ]
 
 
 def check_membership(
@@ -190,24 +258,28 @@ def check_membership(
 
     Returns a warning for each difference that this run will correct.
     """
-    wanted = {True: {h.name for h in cluster.etcd}, False: {h.name for h in cluster.masters}}
-    problems, warnings = [], []
+    etcd_members = {host.name for host in cluster.etcd}
+    masters = {host.name for host in cluster.masters}
+    problems: list[str] = []
+    warnings = []
     hint = "finish or undo the earlier change first (the same command again finishes it)"
     for row in table.rows:
-        foreign = sorted(set(row.hosts) - wanted[row.of_etcd] - {*new, *leaving})
-        lacking = sorted(wanted[row.of_etcd] - set(row.hosts) - set(leaving))
         if row.owner in leaving:
             continue
-        if foreign:
-            problems.append(f"{row.title}: {', '.join(foreign)} is not in the inventory")
-        if lacking and row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}:
-            warnings.append(f"{row.title}: {', '.join(lacking)} is missing; this run adds it")
-        elif lacking:
-            problems.append(f"{row.title}: {', '.join(lacking)} is missing")
-            if row.kind is RowKind.NODES and len(problems) == 1:
-                hint = f"repair the Node first: scaler add-master {' '.join(lacking)}"
-    if set(removed := table.without_vote(wanted[True])) - set(leaving):
-        hint = removal_advice(removed, on_masters=cluster.own_etcd)
+        expected = etcd_members if row.of_etcd else masters
+        unknown = sorted(set(row.hosts) - expected - set(new) - set(leaving))
+        missing = sorted(expected - set(row.hosts) - set(leaving))
+        if unknown:
+            problems.append(f"{row.title}: {', '.join(unknown)} is not in the inventory")
+        if missing and row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}:
+            warnings.append(f"{row.title}: {', '.join(missing)} is missing; this run adds it")
+        elif missing:
+            if row.kind is RowKind.NODES and not problems:
+                hint = f"repair the Node first: scaler add-master {' '.join(missing)}"
+            problems.append(f"{row.title}: {', '.join(missing)} is missing")
+    partially_removed = table.without_vote(etcd_members)
+    if any(name not in leaving for name in partially_removed):
+        hint = removal_advice(partially_removed, on_masters=cluster.own_etcd)
     if problems:
         raise PreflightError(
             "the cluster does not match its inventory:\n" + "\n".join(problems),

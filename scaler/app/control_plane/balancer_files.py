@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import StepContext
 
 # Nodes have the same file, so some of them show its path.
-_READ = 3
+_SAMPLED_WORKERS = 3
 
 
 def changes_balancers(plan: Plan) -> bool:
@@ -29,28 +29,35 @@ def changes_balancers(plan: Plan) -> bool:
 
 def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
     """Return the plan of ``context`` with the files of the existing load balancers that it edits."""
-    plan, cluster = context.plan, context.cluster
+    plan = context.plan
+    cluster = context.cluster
     driver = lb.driver_for(cluster.settings.loadbalancer)
     if not isinstance(driver, InPlace) or not changes_balancers(plan):
         return plan
-    names = {balancer.name for balancer in reachable_balancers(context)}
-    groups = (cluster.workers[:_READ], cluster.masters, cluster.loadbalancers)
-    hosts = {host.name: host for group in groups for host in group if host.name in names}
-    # A host that does not answer is left to the steps, without waiting for it here.
-    direct = lb.BalancerClients(clients(context).cluster, ssh, playbook_runner(context), "")
-    found = on_each(hosts.values(), lambda host: driver.files_on(direct, host))
-    paths = {path for each in found.values() if not isinstance(each, ScalerError) for path in each}
+    reachable = {balancer.name for balancer in reachable_balancers(context)}
+    candidates = (*cluster.workers[:_SAMPLED_WORKERS], *cluster.masters, *cluster.loadbalancers)
+    hosts = {host.name: host for host in candidates if host.name in reachable}
+    # Unlike the context's client, ``ssh`` does not retry: a host that does not answer is left to the steps.
+    without_retries = lb.BalancerClients(clients(context).cluster, ssh, playbook_runner(context), "")
+    results = on_each(hosts.values(), lambda host: driver.files_on(without_retries, host))
+    paths: set[str] = set()
+    for result in results.values():
+        if not isinstance(result, ScalerError):
+            paths.update(result)
     return plan.model_copy(update={"balancer_files": tuple(sorted(paths))})
 
 
 def must_be_kept(context: StepContext, ssh: Ssh, edited: Collection[str]) -> None:
-    """Raise PreflightError if a load balancer on the ``edited`` hosts refuses the masters that the plan leaves."""
-    plan, cluster = context.plan, context.cluster
-    driver, leaving = lb.driver_for(cluster.settings.loadbalancer), plan.leaving
-    names = plan.hosts_of("validates-backends")
-    masters = [host for host in (*cluster.masters, *map(plan.host, sorted(names))) if host not in leaving]
+    """Raise PreflightError if a load balancer that was ``edited`` by hand is invalid with the planned backends."""
+    plan = context.plan
+    cluster = context.cluster
+    driver = lb.driver_for(cluster.settings.loadbalancer)
+    new_masters = [plan.host(name) for name in sorted(plan.hosts_of("validates-backends"))]
+    backends = [host for host in (*cluster.masters, *new_masters) if host not in plan.leaving]
     balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in edited]
     # Before init there is no CA, and a validation needs none.
-    failures = driver.validate(lb.BalancerClients(cluster, ssh, playbook_runner(context), ""), balancers, masters)
-    if refusals := [f"{name}: {why}" for name, why in failures.items() if not is_lost(why)]:
+    without_ca = lb.BalancerClients(cluster, ssh, playbook_runner(context), "")
+    failures = driver.validate(without_ca, balancers, backends)
+    refusals = [f"{name}: {reason}" for name, reason in failures.items() if not is_lost(reason)]
+    if refusals:
         raise PreflightError("\n".join(refusals), hint="nothing was changed")

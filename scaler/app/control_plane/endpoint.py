@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import API_SERVER_PORT
@@ -137,9 +136,12 @@ def warnings(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[Endpoint
 
 def addresses_of(name: str) -> set[str]:
     """Return the addresses that this machine gets for ``name``, which can be an address itself."""
-    with suppress(InputError):
-        return {name} if is_address(name) else set(dns.lookup(name))
-    return set()
+    if is_address(name):
+        return {name}
+    try:
+        return set(dns.lookup(name))
+    except InputError:
+        return set()
 
 
 def resolve_names(names: Iterable[str]) -> dict[str, set[str]]:

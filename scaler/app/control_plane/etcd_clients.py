@@ -17,14 +17,22 @@ if TYPE_CHECKING:
 
 
 def add_to_plan(session: Session, plan: Plan) -> Plan:
-    """Return ``plan`` with the update, if it changes or repairs the members of an etcd that the network uses."""
-    cluster, group = session.cluster, plan.removes_from or plan.adds_to
-    if plan.without_api or (group and plan.empty) or (group == "masters" and not cluster.own_etcd):
+    """Return ``plan`` with an update of the CNI's list of etcd members, if the CNI keeps its data in this etcd."""
+    cluster = session.cluster
+    # A repair has no group; it checks the list even if it has no other step.
+    group = plan.removes_from or plan.adds_to
+    if plan.without_api or (group and plan.empty):
         return plan
-    found = cni.driver_for(cluster.settings.cni).etcd_list(networks.clients(session, plan.joining))
-    if found is None:
+    if group == "masters" and not cluster.own_etcd:
         return plan
-    staying = without(cluster.etcd, {host.name for host in plan.leaving})
-    changing = [*plan.hosts_of("adds-node"), *plan.dead]
-    nodes = {node.name for node in kube.nodes(session.kube, changing)} if changing else set()
-    return etcd_clients.add_to(plan, found, [*map(client_url, staying)], [*map(client_url, plan.joining)], nodes)
+    driver = cni.driver_for(cluster.settings.cni)
+    etcd_list = driver.etcd_list(networks.clients(session, plan.joining))
+    if etcd_list is None:
+        return plan
+    leaving = {host.name for host in plan.leaving}
+    staying_urls = [client_url(host) for host in without(cluster.etcd, leaving)]
+    joining_urls = [client_url(host) for host in plan.joining]
+    new_or_lost = [*plan.hosts_of("adds-node"), *plan.dead]
+    nodes = kube.nodes(session.kube, new_or_lost) if new_or_lost else ()
+    node_names = {node.name for node in nodes}
+    return etcd_clients.add_to(plan, etcd_list, staying_urls, joining_urls, node_names)

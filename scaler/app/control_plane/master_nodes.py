@@ -17,58 +17,82 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Host, Settings
+    from scaler.model.node_marks import Marks
     from scaler.model.state import ClusterState, Node
     from scaler.plan.plan import Plan
 
 
 def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: Callable[[str], None]) -> Plan:
     """Return ``plan`` with the steps that repair the Nodes of the masters ``hosts``, if they need that."""
-    cluster, settings = session.cluster, session.cluster.settings
+    settings = session.cluster.settings
     if not settings.masters_are_nodes:
         return plan
     state = kube.inspect(session.kube)
-    nodes = [node for master in cluster.masters if (node := state.node(master.name))]
-    have_role = node_roles.masters_have_role(settings, nodes)
-    incomplete = {node.name for node in nodes if (have_role and not node.is_master) or _is_joining(node)}
+    nodes = _nodes_of(state, session.cluster.masters)
+    incomplete = _find_incomplete(settings, nodes)
     finder = RejoinFinder(session, state, as_masters=True)
     finder.inspect(hosts, without_role=incomplete)
     warnings = preflight.must_pass(finder.findings)
-    _must_have_kubelets(state, [host for host in hosts if host.name not in finder.rejoins])
-    repaired = [host for host in hosts if host.name in finder.rejoins]
-    if not repaired:
+    to_repair = [host for host in hosts if host.name in finder.rejoins]
+    _must_have_nodes(state, [host for host in hosts if host not in to_repair])
+    if not to_repair:
         return plan
-    must_be_same(session, state, repaired, group="masters")
-    session.store.verify(session.installer.masters.store_binaries(settings, repaired, "masters"), progress)
-    rejoins, marks = finder.rejoins, TemplateNodes(plan).master_marks(settings)
-    others = [node for node in nodes if node.name not in incomplete]
-    if (shared := node_roles.of_other_masters(settings, others)) is not None:
-        marks = shared
-        # Some installers cordon masters instead of tainting them.
-        if all(node.spec.unschedulable for node in others):
-            rejoins = {name: each.model_copy(update={"stays_cordoned": True}) for name, each in rejoins.items()}
+    must_be_same(session, state, to_repair, group="masters")
+    binaries = session.installer.masters.store_binaries(settings, to_repair, "masters")
+    session.store.verify(binaries, progress)
+
+    intact_nodes = [node for node in nodes if node.name not in incomplete]
+    marks, stay_cordoned = _marks_of_masters(settings, plan, intact_nodes)
+    rejoins = finder.rejoins
+    if stay_cordoned:
+        rejoins = {name: rejoin.model_copy(update={"stays_cordoned": True}) for name, rejoin in rejoins.items()}
     # A Node that has its role keeps the labels and taints that people left on it.
-    lacking = sorted(rejoins.keys() - {node.name for node in nodes if node.is_master})
-    warnings += [f"{name}: its Node gets {', '.join(marks.words)}" for name in lacking if marks.words]
-    existing = networks.inspect_hosts(session, state, repaired).existing_nodes
-    steps = add_node.join_steps(list(rejoins), rejoins=rejoins, network=existing.needs_join_step)
-    # The last step verifies the membership, of which the Nodes are a part.
+    with_role = {node.name for node in nodes if node.is_master}
+    without_role = sorted(rejoins.keys() - with_role)
+    if marks.words:
+        warnings += [f"{name}: its Node gets {', '.join(marks.words)}" for name in without_role]
+
+    existing = networks.inspect_hosts(session, state, to_repair).existing_nodes
+    join_steps = add_node.join_steps(list(rejoins), rejoins=rejoins, network=existing.needs_join_step)
+    # The plan's last step stays last: it verifies the membership, of which the Nodes are a part.
+    steps = (*plan.steps[:-1], *join_steps, *plan.steps[-1:])
     return plan.model_copy(
         update={
-            "steps": (*plan.steps[:-1], *steps, *plan.steps[-1:]),
+            "steps": steps,
             "warnings": (*plan.warnings, *warnings),
             "rejoins": rejoins,
-            "marks": dict.fromkeys(lacking, marks),
+            "marks": dict.fromkeys(without_role, marks),
             "inherited_variables": existing.inherited_variables,
         }
     )
 
 
-def _is_joining(node: Node) -> bool:
-    return add_node.RUN_ANNOTATION in node.metadata.annotations
+def _nodes_of(state: ClusterState, hosts: Sequence[Host]) -> list[Node]:
+    """Return the Nodes of the ``hosts`` that have one."""
+    nodes = [state.node(host.name) for host in hosts]
+    return [node for node in nodes if node is not None]
 
 
-def _must_have_kubelets(state: ClusterState, not_repaired: Sequence[Host]) -> None:
+def _find_incomplete(settings: Settings, master_nodes: Sequence[Node]) -> set[str]:
+    """Return the names of the ``master_nodes`` whose join is unfinished, or that lack the role of a master."""
+    incomplete = {node.name for node in master_nodes if add_node.RUN_ANNOTATION in node.metadata.annotations}
+    if node_roles.masters_have_role(settings, master_nodes):
+        incomplete |= {node.name for node in master_nodes if not node.is_master}
+    return incomplete
+
+
+def _marks_of_masters(settings: Settings, plan: Plan, intact_nodes: Sequence[Node]) -> tuple[Marks, bool]:
+    """Return the labels and taints that a master's Node has in this cluster, and whether it is kept cordoned."""
+    shared_marks = node_roles.of_other_masters(settings, intact_nodes)
+    if shared_marks is None:
+        return TemplateNodes(plan).master_marks(settings), False
+    # Some installers cordon masters instead of tainting them.
+    return shared_marks, all(node.spec.unschedulable for node in intact_nodes)
+
+
+def _must_have_nodes(state: ClusterState, not_repaired: Sequence[Host]) -> None:
+    """Raise PreflightError if a master has no Node, and no repair would give it one."""
     for host in not_repaired:
         if state.node(host.name) is None:
             raise PreflightError(

@@ -21,26 +21,30 @@ if TYPE_CHECKING:
     from scaler.preflight.parity.compare import SettingDifference
     from scaler.preflight.parity.setups import Setup
 
+    # The differences of one host from another, by the names of both.
+    _Differences = dict[tuple[str, str], list[SettingDifference]]
+
 
 class RunningHosts:
     """The running hosts that new ones in the group ``becomes`` must equal; ``lost`` ones are not read."""
 
     def __init__(self, session: Session, becomes: Group, lost: Sequence[Host] = ()) -> None:
+        """Read the components of the running hosts; raises PreflightError if a master runs no API server."""
         cluster = session.cluster
-        self._session, self._group = session, becomes
-        etcd_only = becomes == "etcd"
-        with_etcd = etcd_only or cluster.own_etcd
-        components = (*(() if etcd_only else COMPONENTS), *((ETCD,) if with_etcd else ()))
+        self._session = session
+        self._group = becomes
+        runs_etcd = becomes == "etcd" or cluster.own_etcd
+        components: tuple[str, ...] = tuple(COMPONENTS) if becomes == "masters" else ()
+        if runs_etcd:
+            components += (ETCD,)
         self._setups = setups.read_all(session.ssh, getattr(cluster, becomes), components)
-        down = [each.host.name for each in self._setups if APISERVER not in each.found.processes]
-        if down and not etcd_only:
-            raise PreflightError(
-                "\n".join(f"{name}: no API server runs there" for name in down),
-                hint=f"start it there (systemctl start {APISERVER}), or remove that master; nothing was changed",
-            )
-        self._known = [*self._setups, *(setups.Setup(host, setups.ControlPlaneSettings()) for host in lost)]
+        if becomes == "masters":
+            _must_run_api_servers(self._setups)
+        # A lost host cannot be read, but the comparison must still recognise its name and address.
+        lost_setups = [setups.Setup(host, setups.ControlPlaneSettings()) for host in lost]
+        self._known = [*self._setups, *lost_setups]
         self._comparison = Comparison(self._known, cluster.settings.control_plane_may_differ)
-        self._quotas = etcd_health.read_quotas(session.etcd) if with_etcd else {}
+        self._quotas = etcd_health.read_quotas(session.etcd) if runs_etcd else {}
 
     @property
     def profile(self) -> str:
@@ -48,84 +52,102 @@ class RunningHosts:
         return setups.profile(self._setups)
 
     def addition_of(self, new: Sequence[Host]) -> Addition:
-        """Return the ``new`` hosts with what they need from all running ones."""
-        first, names = self._setups[0], self._comparison.shared_names()
+        """Return the ``new`` hosts with the certificate names, files and etcd quota that the running hosts have."""
+        certificate_names = {}
+        for flag, shared_names in self._comparison.shared_names().items():
+            certificate_names[flag] = (*shared_names, *credentials.extra_sans(self._session.cluster, flag))
+        reference = self._setups[0]
+        files = {component: _compared_files(reference, component) for component in reference.found.processes}
         quota = etcd_health.largest_quota(self._quotas.values())
-        return Addition(
-            hosts=new,
-            group=self._group,
-            names={
-                flag: (*found, *credentials.extra_sans(self._session.cluster, flag)) for flag, found in names.items()
-            },
-            files={
-                name: frozenset(
-                    path for each in first.settings(name) for path in compare.compared_files(first, name, each)
-                )
-                for name in first.found.processes
-            },
-            quota=0 if quota == etcd_health.QUOTA_BYTES else quota,
-        )
+        if quota == etcd_health.QUOTA_BYTES:
+            # etcd's default needs no setting.
+            quota = 0
+        return Addition(hosts=new, group=self._group, names=certificate_names, files=files, quota=quota)
 
     def check(self, addition: Addition) -> list[str]:
         """Raise PreflightError if the new hosts cannot equal all running ones; return warnings."""
-        session, new = self._session, addition.hosts
-        hosts = [session.installer.masters.predict_setup(session, addition, host, self._setups) for host in new]
-        comparison = Comparison([*self._known, *hosts], self._session.cluster.settings.control_plane_may_differ)
-        everyone = [*self._setups, *hosts]
-        table = {
-            (one.host.name, other.host.name): list(comparison.differences(one, other, new=one.planned))
-            for one in everyone
-            for other in self._setups
-            if one is not other
-        }
-        lines, remedies, kept_on = list[str](), Remedies(self._session.cluster), list[str]()
-        for key in sorted({each[:2] for found in table.values() for each in found}):
-            differing = {pair: [each for each in found if each[:2] == key] for pair, found in table.items()}
-            kept = self._intended(key, differing, hosts)
-            for one in (each for each in everyone if differing.get((each.host.name, kept.host.name))):
-                lines += map(str, differing[one.host.name, kept.host.name])
-                remedies.add(one, kept, *key)
-            kept_on.append(f"{key[1]} as on {kept.host.name}")
-        if lines and new:
-            raise PreflightError(
-                "\n".join(dict.fromkeys(lines)),
-                hint="\n".join(
-                    [
-                        f"nothing was changed. Keep {', '.join(dict.fromkeys(kept_on))}:",
-                        *remedies.lines(),
-                        "If a difference is intended, add the setting or the name to control_plane_may_differ.",
-                    ]
-                ),
-            )
-        return [*lines, *self._name_warnings(), *self._quota_warnings(new)] if new else lines
+        installer = self._session.installer.masters
+        planned = [installer.predict_setup(self._session, addition, host, self._setups) for host in addition.hosts]
+        differences, remedies, settings_to_keep = self._describe_differences(planned)
+        if not addition.hosts:
+            # If no host is added, differences between the running hosts are only warnings.
+            return differences
+        if differences:
+            raise _parity_error(differences, remedies, settings_to_keep)
+        return [*self._name_warnings(), *self._quota_warnings(addition.hosts)]
 
-    def _intended(
-        self, key: tuple[str, str], differing: dict[tuple[str, str], list[SettingDifference]], new: Sequence[Setup]
+    def _describe_differences(self, planned: Sequence[Setup]) -> tuple[list[str], Remedies, list[str]]:
+        """Return a line for each difference among running and ``planned`` hosts, the remedies, and the values to keep.
+
+        For each setting, the hosts are compared with the running host that most likely has the intended value.
+        """
+        lines: list[str] = []
+        remedies = Remedies(self._session.cluster)
+        settings_to_keep = []
+        by_setting = self._find_differences(planned)
+        for component, setting in sorted(by_setting):
+            by_host_pair = by_setting[component, setting]
+            reference = self._choose_reference(component, setting, by_host_pair, planned)
+            for setup in (*self._setups, *planned):
+                differences = by_host_pair.get((setup.host.name, reference.host.name))
+                if differences:
+                    lines += map(str, differences)
+                    remedies.add(setup, reference, component, setting)
+            settings_to_keep.append(f"{setting} as on {reference.host.name}")
+        return lines, remedies, settings_to_keep
+
+    def _find_differences(self, planned: Sequence[Setup]) -> dict[tuple[str, str], _Differences]:
+        """Compare every host with each running host; return the differences by component and setting."""
+        may_differ = self._session.cluster.settings.control_plane_may_differ
+        comparison = Comparison([*self._known, *planned], may_differ)
+        by_setting: dict[tuple[str, str], _Differences] = {}
+        for setup in (*self._setups, *planned):
+            for running in self._setups:
+                if setup is running:
+                    continue
+                host_pair = (setup.host.name, running.host.name)
+                for difference in comparison.differences(setup, running, new=setup.planned):
+                    by_host_pair = by_setting.setdefault((difference.component, difference.setting), {})
+                    by_host_pair.setdefault(host_pair, []).append(difference)
+        return by_setting
+
+    def _choose_reference(
+        self, component: str, setting: str, by_host_pair: _Differences, planned: Sequence[Setup]
     ) -> Setup:
-        """Return the host whose setting is most likely the intended one: set at all, by hand, and last."""
-        by_roles = [each for each in new if each.from_variables]
+        """Return the running host whose value of ``setting`` is most likely the intended one."""
+        from_templates = [setup.host.name for setup in planned if setup.from_variables]
 
         def rank(setup: Setup) -> tuple[bool, bool, float]:
-            by_hand = any(differing[each.host.name, setup.host.name] for each in by_roles)
-            times = [setup.found.files[path].modified for path in compare.compared_files(setup, *key)]
-            return key[1] in setup.settings(key[0]), by_hand, max(times, default=0)
+            """Prefer a host that has the setting, then a value that was set by hand, then the newest file."""
+            is_set = setting in setup.settings(component)
+            # A value that differs from the result of scaler's templates was set by hand.
+            is_set_by_hand = any((name, setup.host.name) in by_host_pair for name in from_templates)
+            paths = compare.compared_files(setup, component, setting)
+            modified_times = [setup.found.files[path].modified for path in paths]
+            return is_set, is_set_by_hand, max(modified_times, default=0)
 
         # A difference can have one direction only, like a name that a certificate lacks.
-        return max(
-            (each for each in self._setups if any(v for k, v in differing.items() if k[1] == each.host.name)), key=rank
-        )
+        # So only a host from which another one differs is a candidate.
+        candidate_names = {running_name for _, running_name in by_host_pair}
+        candidates = [setup for setup in self._setups if setup.host.name in candidate_names]
+        return max(candidates, key=rank)
 
     def _name_warnings(self) -> Iterator[str]:
-        cluster, shared = self._session.cluster, self._comparison.shared_names()
+        """Yield a warning for each serving certificate of a running host that lacks names which new hosts get."""
+        cluster = self._session.cluster
+        shared_names = self._comparison.shared_names()
         # Running masters do not get the names of later load balancers, only the endpoint's name.
-        optional = {name for host in cluster.loadbalancers for name in host.aliases} - {cluster.settings.api_host}
+        optional_names: set[str] = set()
+        for balancer in cluster.loadbalancers:
+            optional_names.update(balancer.aliases)
+        optional_names.discard(cluster.settings.api_host)
         for setup in self._setups:
-            own = self._comparison.shared_names([setup])
+            host_names = self._comparison.shared_names([setup])
             for flag, component in compare.SERVING.items():
-                missing = sorted(
-                    {*(set(shared[flag]) - optional), *credentials.extra_sans(cluster, flag)} - set(own[flag])
-                )
-                if own[flag] and missing:
+                expected = set(shared_names[flag]) - optional_names
+                expected.update(credentials.extra_sans(cluster, flag))
+                missing = sorted(expected - set(host_names[flag]))
+                if host_names[flag] and missing:
                     yield (
                         f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "
                         "which new hosts get"
@@ -133,16 +155,51 @@ class RunningHosts:
 
     def _quota_warnings(self, new: Sequence[Host]) -> Iterator[str]:
         """Yield a warning if the members have different quotas; raises PreflightError if a new one would have less."""
-        quotas, cluster = dict(self._quotas), self._session.cluster
+        if not self._quotas:
+            return
+        installer = self._session.installer.masters
+        quotas = dict(self._quotas)
         largest = etcd_health.largest_quota(quotas.values())
-        for host in new if quotas else ():
-            own = quotas[host.name] = self._session.installer.masters.configured_quota(cluster, host) or largest
-            if etcd_health.largest_quota([own, largest]) != own:
+        for host in new:
+            new_quota = installer.configured_quota(self._session.cluster, host) or largest
+            is_smaller = etcd_health.largest_quota([new_quota, largest]) != new_quota
+            if is_smaller:
                 raise PreflightError(
-                    f"etcd {compare.QUOTA}: the running members have {largest}, {host.name} would get {own}",
+                    f"etcd {compare.QUOTA}: the running members have {largest}, {host.name} would get {new_quota}",
                     hint="remove quota-backend-bytes from etcd_config: a new member then gets the running members' "
                     "quota; nothing was changed",
                 )
+            quotas[host.name] = new_quota
         if len(set(quotas.values())) > 1:
-            each = ", ".join(f"{name} {quota}" for name, quota in quotas.items())
-            yield f"etcd's members differ in quota-backend-bytes ({each}): writes stop when the smallest is reached"
+            listing = ", ".join(f"{name} {quota}" for name, quota in quotas.items())
+            yield f"etcd's members differ in quota-backend-bytes ({listing}): writes stop when the smallest is reached"
+
+
+def _must_run_api_servers(masters: Sequence[Setup]) -> None:
+    """Raise PreflightError if one of ``masters`` has no process of the API server."""
+    stopped = [master.host.name for master in masters if APISERVER not in master.found.processes]
+    if stopped:
+        raise PreflightError(
+            "\n".join(f"{name}: no API server runs there" for name in stopped),
+            hint=f"start it there (systemctl start {APISERVER}), or remove that master; nothing was changed",
+        )
+
+
+def _compared_files(setup: Setup, component: str) -> frozenset[str]:
+    """Return the files that the settings of ``component`` name, and that are compared between hosts."""
+    paths: set[str] = set()
+    for setting in setup.settings(component):
+        paths.update(compare.compared_files(setup, component, setting))
+    return frozenset(paths)
+
+
+def _parity_error(differences: Sequence[str], remedies: Remedies, settings_to_keep: Sequence[str]) -> PreflightError:
+    """Return the error that lists each of the ``differences`` once, with a hint on how to make the hosts equal."""
+    message = "\n".join(dict.fromkeys(differences))
+    to_keep = ", ".join(dict.fromkeys(settings_to_keep))
+    hint_lines = [
+        f"nothing was changed. Keep {to_keep}:",
+        *remedies.lines(),
+        "If a difference is intended, add the setting or the name to control_plane_may_differ.",
+    ]
+    return PreflightError(message, hint="\n".join(hint_lines))

@@ -30,15 +30,19 @@ def must_be_possible(cluster: Cluster, state: ClusterState, hosts: Sequence[Host
 
 
 def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain) -> Plan:
-    """Return ``plan`` with the pods of the workers that it drains; raises PreflightError if ``drain`` forbids that."""
+    """Return ``plan`` with the pods to evict from the workers that become masters, and with warnings about them.
+
+    Raises PreflightError if the options in ``drain`` do not allow an eviction.
+    """
     names = plan.hosts_of("drains")
     if not names:
         return plan
-    identities = must_be_same(session, state, [plan.host(name) for name in names], group="workers")
+    workers = [plan.host(name) for name in names]
+    identities = must_be_same(session, state, workers, group="workers")
     forecast = check_drain(session, state, names, drain)
     warnings = [f"{name} is a worker: it is drained, and gets the role and the taints of a master" for name in names]
-    others = [node for node in state.nodes if node.name not in names and node.takes_pods]
-    if not (others or session.cluster.settings.master_is_worker):
+    usable_nodes = [node for node in state.nodes if node.name not in names and node.takes_pods]
+    if not usable_nodes and not session.cluster.settings.master_is_worker:
         warnings.append("no node is left that takes pods")
     warnings += [*plan.warnings, *forecast.warnings]
     return plan.model_copy(

@@ -78,5 +78,8 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
 
 def _is_begun(cluster: Cluster, old: str, new: Host) -> bool:
     """Return whether an earlier run started this replacement, and so may have added the new master already."""
-    known = history.runs(cluster.name)
-    return any(run.change == replace_master.CHANGE and {old, new.name} <= set(run.hosts) for run in known)
+    for run in history.runs(cluster.name):
+        replaces_master = run.kind.group == "masters" and bool(run.kind.join_steps and run.kind.leave_steps)
+        if replaces_master and old in run.hosts and new.name in run.hosts:
+            return True
+    return False

@@ -20,33 +20,48 @@ def with_replacements(
     session: Session, state: ClusterState, workers: Candidates, excluded: Collection[str] = ()
 ) -> Candidates:
     """Return ``workers``, the hosts on standby that can replace them, and the hosts that have entries for nodes."""
-    cluster = session.cluster
-    old = [host for host in cluster.workers if host.name in workers]
-    places = {(host.pool, host.failure_domain) for host in old}
-    spares = [h.name for h in cluster.waiting() if (h.pool, h.failure_domain) in places and h.name not in excluded]
-    found = dict(workers)
-    for name in spares:
-        found[name] = ("join",)
-    return _with_entries(session, state, found, old)
+    old_workers = [host for host in session.cluster.workers if host.name in workers]
+    places = {(host.pool, host.failure_domain) for host in old_workers}
+    candidates = dict(workers)
+    for spare in session.cluster.waiting():
+        if (spare.pool, spare.failure_domain) in places and spare.name not in excluded:
+            candidates[spare.name] = ("join",)
+    return _with_entries(session, state, candidates, old_workers)
 
 
 def next_spares(session: Session, state: ClusterState, spares: Sequence[Host]) -> Candidates:
     """Return the ``spares`` that no unfinished run holds, and the hosts that get entries for them."""
-    known = history.History(history.runs(session.name))
-    busy = {name for run in known.unfinished() for name in known.busy_hosts(run)}
-    free = [host for host in spares if host.name not in busy]
-    return _with_entries(session, state, {host.name: ("join",) for host in free}, free) if free else {}
+    runs = history.History(history.runs(session.name))
+    busy: set[str] = set()
+    for run in runs.unfinished():
+        busy.update(runs.busy_hosts(run))
+    free_spares = [host for host in spares if host.name not in busy]
+    if not free_spares:
+        return {}
+    candidates: Candidates = {host.name: ("join",) for host in free_spares}
+    return _with_entries(session, state, candidates, free_spares)
 
 
 def excluded_after(session: Session, done: Sequence[Plan]) -> set[str]:
     """Return the hosts that must not join after the plans ``done``: the first did not name them, or one tried them."""
-    unnamed = {name for name in session.cluster.hosts() if done and not done[0].allows(name, "join")}
-    return unnamed | {host.name for plan in done for host in plan.joining}
+    if not done:
+        return set()
+    confirmed = done[0]
+    excluded = {name for name in session.cluster.hosts() if not confirmed.allows(name, "join")}
+    for plan in done:
+        excluded.update(host.name for host in plan.joining)
+    return excluded
 
 
-def _with_entries(session: Session, state: ClusterState, found: Candidates, nodes: Sequence[Host]) -> Candidates:
-    if entries := session.installer.workers.entries_to_remove(session.cluster, state, nodes):
+def _with_entries(session: Session, state: ClusterState, candidates: Candidates, nodes: Sequence[Host]) -> Candidates:
+    """Add the hosts whose routes or /etc/hosts change with ``nodes`` to ``candidates``, and return them."""
+    entries = session.installer.workers.entries_to_remove(session.cluster, state, nodes)
+    if not entries:
+        return candidates
+    names = list(entries.names_on)
+    if entries.route:
         # Any node may be Ready by then, and get a route.
-        for name in (*entries.names_on, *(node.name for node in state.nodes if entries.route)):
-            found.setdefault(name, ("edit-entries",))
-    return found
+        names += [node.name for node in state.nodes]
+    for name in names:
+        candidates.setdefault(name, ("edit-entries",))
+    return candidates

@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import Plan
 
-NAMESPACE, NAME = "kube-system", "scaler-standby-failed-joins"
+NAMESPACE = "kube-system"
+NAME = "scaler-standby-failed-joins"
 
 
 def read(kube: Kube, cluster: Cluster) -> dict[str, FailedJoin]:
@@ -33,18 +34,20 @@ def read(kube: Kube, cluster: Cluster) -> dict[str, FailedJoin]:
         stored = _read_data(kube)
     except ScalerError:
         return {}
-    hosts, found = cluster.hosts(), {}
+    hosts = cluster.hosts()
+    records = {}
     for name in stored.keys() & hosts.keys():
         with suppress(ValidationError):
             record = FailedJoin.model_validate_json(stored[name])
             if record.address == hosts[name].address:
-                found[name] = record
-    return found
+                records[name] = record
+    return records
 
 
 def _read_data(kube: Kube) -> dict[str, str]:
-    found = kube.find(resources.CONFIG_MAPS, NAME, namespace=NAMESPACE) or {}
-    return found.get("data") or {}
+    """Return the ConfigMap's records as JSON, by host; empty if it does not exist."""
+    config_map = kube.find(resources.CONFIG_MAPS, NAME, namespace=NAMESPACE) or {}
+    return config_map.get("data") or {}
 
 
 class JoinRecorder:
@@ -52,29 +55,33 @@ class JoinRecorder:
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self._joining = set(plan.hosts_of("adds-node") if plan.adds_to == "workers" else ())
+        self._joining = set(plan.hosts_of("adds-node")) if plan.adds_to == "workers" else set()
         self._failed: dict[str, FailedJoin] = {}
 
     def on_event(self, event: Event) -> None:
-        """Collect the failures that a host may have caused."""
+        """Collect the failures of joining hosts, except in steps that use only the API, where no host is at fault."""
         for name in self._joining.intersection(event.hosts):
             if event.kind == "host-failed" and not has_tag(event.step, "needs-only-api"):
                 self._failed[name] = FailedJoin(address=self._plan.host(name).address, run=event.run, at=event.at)
-            # No rollback was tried: the node has joined, and the next run is to finish it.
+            # "host-left" without a step means that no rollback was tried: the next run finishes this join.
             if event.kind == "host-left" and not event.step:
                 self._failed.pop(name, None)
 
     def record(self, kube: Kube, outcome: Outcome) -> Outcome:
         """Store the failures and forget those of hosts that joined; return ``outcome`` with the hosts to replace."""
-        of_the_api = {name for name, e in outcome.causes.items() if isinstance(e, KubeError | SilentServerError)}
-        failed = {name: record for name, record in self._failed.items() if name not in of_the_api}
-        # A step raises an error that concerns all hosts. A host that is left keeps its place in the unfinished run.
-        if replaceable := [name for name in failed if name not in outcome.causes and name not in outcome.left]:
+        # An error of the API server is not the fault of a host.
+        excused = {name for name, error in outcome.causes.items() if isinstance(error, KubeError | SilentServerError)}
+        failed = {name: record for name, record in self._failed.items() if name not in excused}
+        # Another host does not help if a whole step raised an error (``causes``).
+        # A host that was not rolled back (``left``) keeps its place in the unfinished run.
+        replaceable = [name for name in failed if name not in outcome.causes and name not in outcome.left]
+        if replaceable:
             outcome = replace(outcome, measures={**outcome.measures, FAILED_JOINS: replaceable})
+        joined = set(outcome.succeeded).intersection(self._plan.hosts_of("adds-node", "smoke-tests"))
         try:
             if failed:
                 _store(kube, failed)
-            if joined := set(outcome.succeeded).intersection(self._plan.hosts_of("adds-node", "smoke-tests")):
+            if joined:
                 _forget(kube, joined)
         except ScalerError as e:
             warning = f"the list of failed joins in ConfigMap {NAMESPACE}/{NAME} is not updated: {e.message}"
@@ -83,11 +90,15 @@ class JoinRecorder:
 
 
 def _store(kube: Kube, failed: dict[str, FailedJoin]) -> None:
+    """Write the records of the ``failed`` joins into the ConfigMap."""
     data = {name: record.model_dump_json() for name, record in failed.items()}
     metadata = {"name": NAME, "namespace": NAMESPACE}
     kube.apply([{"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}])
 
 
 def _forget(kube: Kube, names: set[str]) -> None:
-    if stored := names.intersection(_read_data(kube)):
-        kube.patch(resources.CONFIG_MAPS, NAME, {"data": dict.fromkeys(stored)}, namespace=NAMESPACE)
+    """Delete the records of the hosts called ``names`` from the ConfigMap."""
+    recorded = names.intersection(_read_data(kube))
+    if recorded:
+        # In a merge patch, a key with the value null is deleted.
+        kube.patch(resources.CONFIG_MAPS, NAME, {"data": dict.fromkeys(recorded)}, namespace=NAMESPACE)

@@ -23,17 +23,11 @@ def failed_joins(outcome: Outcome | None) -> list[str]:
 
 def is_needed(rounds: Sequence[tuple[Plan, Outcome | None]], warn: Callable[[str], None]) -> bool:
     """Return whether a further run is to replace the hosts that failed to join in the last of ``rounds``."""
-    first = rounds[0][0]
-    tried = {name for plan, _ in rounds for name in plan.hosts_of("adds-node")}
-    if not failed_joins(rounds[-1][1]) or not any(first.allows(name, "join") for name in first.named_hosts - tried):
+    _, last_outcome = rounds[-1]
+    plans = [plan for plan, _ in rounds]
+    if not failed_joins(last_outcome) or not _has_untried_spare(plans):
         return False
-    in_a_row: list[str] = []
-    for plan, outcome in rounds:
-        if outcome and set(outcome.succeeded).intersection(plan.hosts_of("adds-node")):
-            in_a_row = []
-        elif outcome:
-            # The cluster has no part in a boot or in preflight.
-            in_a_row += [name for name in failed_joins(outcome) if name not in outcome.measures.get(UNUSABLE, ())]
+    in_a_row = _failures_in_a_row(rounds)
     if len(in_a_row) < MAX_FAILED_JOINS:
         return True
     warn(
@@ -43,9 +37,36 @@ def is_needed(rounds: Sequence[tuple[Plan, Outcome | None]], warn: Callable[[str
     return False
 
 
+def _has_untried_spare(plans: Sequence[Plan]) -> bool:
+    """Return whether the first plan, which the operator confirmed, lets a host join that no plan has tried."""
+    confirmed = plans[0]
+    untried = set(confirmed.named_hosts)
+    for plan in plans:
+        untried.difference_update(plan.hosts_of("adds-node"))
+    return any(confirmed.allows(name, "join") for name in untried)
+
+
+def _failures_in_a_row(rounds: Sequence[tuple[Plan, Outcome | None]]) -> list[str]:
+    """Return the hosts that failed since the last successful join, for a reason that may lie in the cluster."""
+    failures: list[str] = []
+    for plan, outcome in rounds:
+        if outcome is None:
+            continue
+        joined = set(outcome.succeeded).intersection(plan.hosts_of("adds-node"))
+        if joined:
+            failures = []
+        else:
+            # These hosts failed to boot or failed preflight, in which the cluster has no part.
+            unusable = outcome.measures.get(UNUSABLE, ())
+            failures += [name for name in failed_joins(outcome) if name not in unusable]
+    return failures
+
+
 def as_replaced(outcome: Outcome, following: Plan) -> Outcome:
-    """Return ``outcome`` with notes in place of the failures of the hosts that those of ``following`` replace."""
-    failed, later, warnings = dict(outcome.failed), dict(outcome.later), list(outcome.warnings)
+    """Return ``outcome`` with a warning and a note instead of the failure of each host that ``following`` replaces."""
+    failed = dict(outcome.failed)
+    later = dict(outcome.later)
+    warnings = list(outcome.warnings)
     for old, new in zip(failed_joins(outcome), following.joining, strict=False):
         why = failed.pop(old)
         warnings.append(f"{old} is replaced by {new.name}: {why}")
@@ -58,6 +79,7 @@ def as_replaced(outcome: Outcome, following: Plan) -> Outcome:
 def combine(first: Outcome, second: Outcome) -> Outcome:
     """Return the outcomes of two runs as one."""
     steps = first.seconds | second.seconds
+    seconds = {step: first.seconds.get(step, 0) + second.seconds.get(step, 0) for step in steps}
     return replace(
         second,
         succeeded=(*first.succeeded, *second.succeeded),
@@ -65,6 +87,6 @@ def combine(first: Outcome, second: Outcome) -> Outcome:
         left=first.left | second.left,
         later=first.later | second.later,
         warnings=(*first.warnings, *second.warnings),
-        seconds={step: first.seconds.get(step, 0) + second.seconds.get(step, 0) for step in steps},
+        seconds=seconds,
         measures={**second.measures, FAILED_JOINS: failed_joins(first) + failed_joins(second)},
     )

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
     from scaler.app.change import Round
     from scaler.app.session import Session
+    from scaler.engine.history import Run
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState, Node
     from scaler.plan.candidates import Candidates
@@ -212,7 +213,7 @@ def spares(session: Session, old: Host, excluded: Collection[str] = ()) -> list[
     found = [host for host in found if host.name not in excluded]
     # One whose last join failed is the last choice; before it comes one that was replaced.
     failed = failed_joins.read(session.kube, session.cluster)
-    runs = (run for run in session.all_runs() if run.change == replace_node.CHANGE)
+    runs = (run for run in session.all_runs() if _replaces_worker(run))
     used = {name: number for number, run in enumerate(runs) for name in run.hosts}
     return sorted(found, key=lambda h: (failure_rank(failed.get(h.name)), used.get(h.name, -1), natural_key(h.name)))
 
@@ -236,8 +237,13 @@ def _begun(session: Session, state: ClusterState) -> dict[str, Host]:
     """Return the hosts that earlier runs have added, or begun to add, by the worker that each has yet to replace."""
     new, known = dict[str, str](), session.cluster.hosts()
     for run in session.all_runs():
-        joins = run.plan.joins if run.plan and run.change == replace_node.CHANGE else ()
+        joins = run.plan.joins if run.plan and _replaces_worker(run) else ()
         new |= {old: name for name in joins for old in run.hosts if old != name}
         for name in run.finished if run.plan and run.plan.removes_from else ():
             new.pop(name, None)
     return {old: known[name] for old, name in new.items() if name in known and state.node(name)}
+
+
+def _replaces_worker(run: Run) -> bool:
+    """Return whether ``run`` is of a change in which workers both join and leave."""
+    return run.kind.group == "workers" and bool(run.kind.join_steps and run.kind.leave_steps)
