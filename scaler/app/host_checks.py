@@ -14,7 +14,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
 from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import Finding, as_text, components, firewall, system
+from scaler.preflight import NEXT_STEP, Finding, as_text, components, firewall, system
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -73,7 +73,7 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
             if result.edited:
                 edited.append(name)
     if findings:
-        raise PreflightError(as_text(findings), hint="nothing was changed")
+        raise PreflightError(as_text(findings), hint=NEXT_STEP)
     checked.update(host.name for host in hosts)
     return edited
 

@@ -15,13 +15,13 @@ from scaler.facts.routes import site_routes
 from scaler.gateways.inventory import fenced
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
-from scaler.host.change.transfer.elf import glibc_needed
+from scaler.host.read.transfer.elf import glibc_needed
 from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
 from scaler.install.workers import node_ca
 from scaler.model import versions
 from scaler.plan.recipes import prepare_hosts
-from scaler.preflight import Finding, NewHost, probe, resolv_conf, routes
+from scaler.preflight import NEXT_STEP, Finding, NewHost, probe, resolv_conf, routes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -207,7 +207,7 @@ def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | No
     if becomes == "workers":
         files = worker_binaries(settings.for_host(host))
     else:
-        files = session.installer.masters.store_binaries(settings, [host], becomes)
+        files = tuple(session.installer.masters.store_binaries(settings, [host], becomes))
     needed: dict[str, str] = {}
     for binary in files:
         if binary.component in {"containerd", "containerd-static", "runc"}:
@@ -223,7 +223,7 @@ def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | No
 def must_pass(findings: Sequence[Finding]) -> list[str]:
     """Return the warnings in ``findings``; raise PreflightError if a host fails preflight."""
     if any(not finding.warning for finding in findings):
-        raise PreflightError(preflight.as_text(findings), hint="nothing was changed")
+        raise PreflightError(preflight.as_text(findings), hint=NEXT_STEP)
     return preflight.warnings_in(findings)
 
 

@@ -9,6 +9,7 @@ from scaler.drivers.lb.in_place import InPlace
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.ssh import on_each
+from scaler.preflight import NEXT_STEP
 from scaler.steps.load_balancers.backends import clients, playbook_runner, reachable_balancers
 
 if TYPE_CHECKING:
@@ -60,4 +61,4 @@ def must_be_kept(context: StepContext, ssh: Ssh, edited: Collection[str]) -> Non
     failures = driver.validate(without_ca, balancers, backends)
     refusals = [f"{name}: {reason}" for name, reason in failures.items() if not is_lost(reason)]
     if refusals:
-        raise PreflightError("\n".join(refusals), hint="nothing was changed")
+        raise PreflightError("\n".join(refusals), hint=NEXT_STEP)

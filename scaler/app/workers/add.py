@@ -15,7 +15,7 @@ from scaler.model.summaries import host_list
 from scaler.plan import file_sources
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeState
-from scaler.preflight import Finding, as_text, refusals, warnings_in
+from scaler.preflight import NEXT_STEP, Finding, as_text, refusals, warnings_in
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ def prepare(
     refused = refusals(examined.findings)
     passing = [host.name for host in candidates if host.name not in refused]
     if refused and not (keep_going and passing):
-        hint = "nothing was changed"
+        hint = NEXT_STEP
         if passing:
             hint += f"; --keep-going would add the others: {host_list(passing)}"
         raise PreflightError(as_text(examined.findings), hint=hint)

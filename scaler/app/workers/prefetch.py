@@ -9,6 +9,7 @@ from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.plan import file_sources
 from scaler.plan.recipes import prefetch as recipe
+from scaler.preflight import NEXT_STEP
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -65,7 +66,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     refused |= {name: error.message for name, error in workers.refuse_hosts(session.ssh, hosts).items()}
     if refused and len(refused) == len(hosts):
         lines = [f"{name}: {why}" for name, why in refused.items()]
-        raise PreflightError("\n".join(lines), hint="nothing was changed")
+        raise PreflightError("\n".join(lines), hint=NEXT_STEP)
     accepted = [host for host in hosts if host.name not in refused]
     lacking = [host for host in accepted if results[host.name] is False]
     present = [host.name for host in accepted if results[host.name] is True]

@@ -58,11 +58,11 @@ def scale_workers(
     def next_plan(session: Session, rounds: Sequence[Round]) -> Plan:
         last = rounds[-1][1] if rounds else None
         if last is None:
-            return prepare(session, pool, size, how, progress=change.command.say)
+            return prepare(session, pool, size, how, progress=change.report.say)
         failed.update(last.failed)
         reasons = dict.fromkeys(excluded_after(session, [plan for plan, _ in rounds]), "not in the confirmed plan")
         again = how._replace(partial=True, failed=reasons | dict.fromkeys(failed, "it has just failed to join"))
-        return prepare(session, pool, f"+{len(next_spare.failed_joins(last))}", again, progress=change.command.say)
+        return prepare(session, pool, f"+{len(next_spare.failed_joins(last))}", again, progress=change.report.say)
 
     plans, outcome = change.with_spares(cluster, f"scale {pool or 'workers'} {size}", next_plan, None)
     replaced = {name: why for name, why in failed.items() if outcome and name not in outcome.failed}

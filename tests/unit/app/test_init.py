@@ -12,6 +12,7 @@ from scaler.app import init, preflight
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
+from scaler.preflight import NEXT_STEP
 from tests.unit.examples import M1, cluster, facts, host, settings
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ def test_a_kernel_without_the_modules_of_kube_proxys_mode_is_refused() -> None:
     ipvs = settings(kube_proxy_mode="ipvs")
     with pytest.raises(PreflightError, match=r"m1: .*no ip_vs") as refused:
         warnings(settings=ipvs, found={"modules": {"ip_vs": "absent"}})
-    assert refused.value.hint == "nothing was changed"
+    assert refused.value.hint == NEXT_STEP
     assert warnings(own=["m1"], settings=ipvs, found={"modules": {"ip_vs": "absent"}}) == []
 
 
