@@ -112,7 +112,7 @@ def _change_of_run(plan: Mapping[str, Any]) -> NodeChange:
         return NodeChange(max(0, size - before), max(0, before - size))
     acted_on = _acted_on(plan)
     hosts = [host["name"] for host in plan.get("hosts") or () if host["name"] in acted_on]
-    if plan.get("reboot"):
+    if any(has_tag(step["step"], "reboots") for step in plan.get("steps") or ()):
         drained = (len(step["hosts"]) for step in plan["steps"] if has_tag(step["step"], "drains"))
         return NodeChange(rebooted=len(hosts), down=max(drained, default=0))
     if any(has_tag(step["step"], "fences") for step in plan.get("steps") or ()):

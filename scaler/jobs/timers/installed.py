@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.local import units
+from scaler.host.unit_files import parse_unit
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -36,7 +37,7 @@ class JobUnit(NamedTuple):
 
     def values(self, key: str) -> list[str]:
         """Return the values of a setting."""
-        return [line.removeprefix(f"{key}=") for line in self.lines if line.startswith(f"{key}=")]
+        return parse_unit("\n".join(self.lines)).values(key)
 
 
 def read(directory: Path) -> Iterator[JobUnit]:

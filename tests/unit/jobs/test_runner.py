@@ -247,6 +247,7 @@ def test_a_reboot_is_continued_by_its_command_alone_and_recorded(bench: Bench) -
 )
 def test_guards_count_rebooted_nodes_and_those_down_at_a_time(bench: Bench, guards: Any, result: str) -> None:
     steps = [{"step": "nodes_drained", "hosts": hosts} for hosts in (["n1"], ["n2", "n3"])]
+    steps.append({"step": "hosts_booted", "hosts": ["n1", "n2", "n3"]})
     plan = {"hosts": [{"name": name} for name in ("n1", "n2", "n3")], "steps": steps, "reboot": {"command": ""}}
     bench.scaler.answers["reboot --plan"] = [success(plan=plan)]
     assert bench.run(action={"do": "reboot", "all": True}, guards=guards).result == result
