@@ -83,8 +83,8 @@ def _loaded_at_join(subject: NewHost) -> set[str]:
         names = list(_modules_in(subject.model.texts))
     else:
         given = subject.cluster.variables_of(subject.host).get("host_modules")
-        names = given if isinstance(given, list) else HOST_MODULES
-    return {str(name).replace("-", "_") for name in names}
+        names = list(map(str, given)) if isinstance(given, list) else HOST_MODULES
+    return {name.replace("-", "_") for name in names}
 
 
 def _old_kernel(subject: NewHost) -> Iterator[Violation]:
