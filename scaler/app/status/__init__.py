@@ -171,6 +171,7 @@ def _combine(
     registered = {node.name for node in nodes or ()}
     table = _membership(cluster, snapshots, balancers, nodes)
     resolved = {} if isinstance(results["dns"], ScalerError) else results["dns"]
+    runs = history.runs(cluster.name)
     return Status(
         cluster=cluster.name,
         at=session.clock.now(),
@@ -205,10 +206,8 @@ def _combine(
         cni_etcd_list=_compare_list(cluster, api.etcd_list, etcd) if isinstance(api.etcd_list, EtcdList) else None,
         missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
-        not_moved=()
-        if all(node.ready for node in nodes or ())
-        else left_out_hosts(cluster, history.runs(cluster.name)),
-        runs=history.summaries(cluster.name),
+        not_moved=() if all(node.ready for node in nodes or ()) else left_out_hosts(cluster, runs),
+        runs=history.summarize(runs),
         lock=lock.inspect(cluster.name),
         lease=None if system is None else lease.summary(system),
         unknown=tuple(unknown),

@@ -110,8 +110,8 @@ def test_shared_code_compares_no_name_of_a_change() -> None:
     )
     comparisons = [
         f"{name}: {ast.unparse(node)}"
-        # A replacement looks for its own earlier runs.
-        for name, text in sources(r"engine/|jobs/|cli/output/|steps/|app/(?!\w+/replace\.py)")
+        # The commands that add and replace hosts may know their own names.
+        for name, text in sources(r"engine/|jobs/|cli/output/|steps/|app/(?!\w+/(add|replace)\.py)")
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.Compare | ast.MatchValue) and named.search(ast.unparse(node))
     ]
