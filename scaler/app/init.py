@@ -19,6 +19,7 @@ from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary,
 from scaler.install.credentials import check_extra_files
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
+from scaler.preflight import NEXT_STEP
 from scaler.steps.cluster import pki
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 
@@ -118,7 +119,7 @@ def must_be_new(session: Session, plan: Plan, *, progress: Callable[[str], None]
         progress("listening for other VRRP routers on the load balancers' network")
         problems = [e for e in on_each(cluster.loadbalancers, partial(check_router_id, session)).values() if e]
     if problems:
-        raise PreflightError("\n".join(e.message for e in problems), hint=problems[0].hint or "nothing was changed")
+        raise PreflightError("\n".join(e.message for e in problems), hint=problems[0].hint or NEXT_STEP)
     return {name for name, own in results.items() if own is True}
 
 

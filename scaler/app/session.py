@@ -153,23 +153,36 @@ class Session(Runner):
 
         The journal of a run that was killed before it recorded the ID has the peer URL, which identifies the learner.
         """
-        known, intended = set(), set()
+        member_ids = set()
+        urls_without_id: set[str] = set()
         for fact in read_facts(self.cluster.name):
+            peer_url = fact.get("peer_url", "")
             if "member" in fact:
-                known.add(int(fact["member"], 16))
-                intended.discard(fact.get("peer_url"))
-            elif fact.get("intent", "").startswith("member add"):
-                intended.add(fact.get("peer_url"))
-        if intended - {None}:
-            with suppress(ScalerError):
-                known |= {m.id for m in self.etcd.members() if m.learner and intended & set(m.peer_urls)}
-        return known
+                member_ids.add(int(fact["member"], 16))
+                urls_without_id.discard(peer_url)
+            elif peer_url and fact.get("intent", "").startswith("member add"):
+                urls_without_id.add(peer_url)
+        if urls_without_id:
+            member_ids |= self._learners_at(urls_without_id)
+        return member_ids
+
+    def _learners_at(self, peer_urls: set[str]) -> set[int]:
+        """Return the IDs of etcd's learners that have one of the ``peer_urls``; none if etcd cannot be read."""
+        try:
+            learners = [member for member in self.etcd.members() if member.learner]
+        except ScalerError:
+            return set()
+        return {learner.id for learner in learners if peer_urls.intersection(learner.peer_urls)}
 
     def context(self, plan: AnyPlan, run: str = "") -> StepContext:
         """Return the context for the steps of ``plan``; without the name of a ``run``, only for reading."""
         if not isinstance(plan, Plan):
             raise InputError(f"{plan.change} is a change of a managed cluster")
         self.routes.add([*self.cluster.hosts().values(), *plan.hosts])
+        etcd = self.etcd
+        if plan.dead:
+            etcd = etcd.without(host for host in plan.hosts if host.name in plan.dead)
+        masters = [master for master in self.cluster.masters if master.name not in plan.dead]
         context = StepContext(
             run=run,
             cluster=self.cluster,
@@ -182,8 +195,8 @@ class Session(Runner):
             clock=self.clock,
             scratch=self.scratch,
             snapshots=state_dir() / self.cluster.name / "snapshots",
-            etcd=self.etcd.without(host for host in plan.hosts if host.name in plan.dead) if plan.dead else self.etcd,
-            masters=[master for master in self.cluster.masters if master.name not in plan.dead],
+            etcd=etcd,
+            masters=masters,
             own_members=self.own_members(),
             answered=self.ssh.answered,
             balancers_down=self.balancers_down,
@@ -210,10 +223,11 @@ class Session(Runner):
         if not balancer_checks.uses_balancers(plan):
             return plan
         context = self.context(plan)
-        warnings = (*plan.warnings, *(() if plan.without_api else balancer_checks.inspect(context)))
-        return balancer_files.add_to_plan(context, self.ssh).model_copy(
-            update={"warnings": warnings, "skipped": self.skipped_balancers}
-        )
+        warnings = list(plan.warnings)
+        if not plan.without_api:
+            warnings += balancer_checks.inspect(context)
+        plan_with_files = balancer_files.add_to_plan(context, self.ssh)
+        return plan_with_files.model_copy(update={"warnings": tuple(warnings), "skipped": self.skipped_balancers})
 
     def check(self, plan: AnyPlan) -> None:
         """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.
@@ -221,28 +235,36 @@ class Session(Runner):
         Raises StalePlanError if another command changed it since planning, and PreflightError if a host that the plan
         touches lacks what its steps need.
         """
-        if isinstance(plan, Plan):
-            _must_be_current(self.cluster)
-            if moves.is_affected(plan):
-                moves.must_allow(self.context(plan), self.ssh, self.checked)
-            addresses.must_be_known(addresses.needed_by(plan, self.cluster))
-            hooks.check_programs(plan, self.cluster)
-            inventory_steps.check_removals(plan, self.cluster)
-            inventory_steps.check_additions(plan, self.cluster)
-            # Nothing runs on a host that has only a load balancer that is left out.
-            members = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
-            self.checked |= self.balancers_down.keys() - members
-            if edited := host_checks.must_pass(self.ssh, self.cluster, plan, self.checked):
-                balancer_files.must_be_kept(self.context(plan), self.ssh, edited)
+        if not isinstance(plan, Plan):
+            return
+        _must_be_current(self.cluster)
+        # An unfinished move to another API endpoint blocks some changes.
+        if moves.is_affected(plan):
+            moves.must_allow(self.context(plan), self.ssh, self.checked)
+        addresses.must_be_known(addresses.needed_by(plan, self.cluster))
+        hooks.check_programs(plan, self.cluster)
+        inventory_steps.check_removals(plan, self.cluster)
+        inventory_steps.check_additions(plan, self.cluster)
+        self._check_hosts(plan)
+
+    def _check_hosts(self, plan: Plan) -> None:
+        """Refuse ``plan`` if a host cannot run its steps, or a load balancer that was edited by hand refuses it."""
+        # Nothing runs on a load balancer that is down, so it needs no check, unless the host has another role.
+        with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
+        self.checked |= self.balancers_down.keys() - with_other_role
+        edited_balancers = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
+        if edited_balancers:
+            balancer_files.must_be_kept(self.context(plan), self.ssh, edited_balancers)
 
     def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
-        """Run ``plan``, record its failed joins, and forget what was last read of the certificates that it renews."""
+        """Run ``plan``, record its failed joins, and forget the cached dates of the certificates that it renews."""
         if not isinstance(plan, Plan):
             return super().run(plan, observers)
         joins = JoinRecorder(plan)
         outcome = super().run(plan, [*observers, joins])
         if plan.kind.renews_certificates:
-            last_seen.forget(self.cluster, set(outcome.succeeded) - outcome.later.keys())
+            renewed_hosts = set(outcome.succeeded) - outcome.later.keys()
+            last_seen.forget(self.cluster, renewed_hosts)
         return joins.record(self.kube, outcome)
 
     def roll_back(
@@ -253,7 +275,10 @@ class Session(Runner):
         keeps: Mapping[str, str],
         observers: Iterable[Observer],
     ) -> Outcome:
-        """Undo the steps that the run of ``context`` has ``begun``, as a new run of ``plan`` with its own journal."""
+        """Undo the steps that the run of ``context`` has ``begun``, as a new run of ``plan`` with its own journal.
+
+        ``begun`` has the steps of each host; ``keeps`` has the reason for each host that is not rolled back.
+        """
         run = new_run_id(self.clock.now())
         return self.journalled(plan, run, context, observers, lambda engine: engine.roll_back(plan, begun, keeps))
 
@@ -271,7 +296,9 @@ def read_cluster(name: str) -> Cluster:
             f"cluster {managed.name} is of kind {managed.settings.kind}: its machines are the cloud's",
             hint="its nodes change by add-node --pool, scale, remove-node and pool",
         )
-    return _checked(inventory.read(place_of(name)))
+    cluster = inventory.read(place_of(name))
+    _must_have_drivers(cluster)
+    return cluster
 
 
 def any_kubectl_of(cluster: Cluster | CloudCluster) -> Path:
@@ -289,16 +316,17 @@ def any_opened(cluster: Cluster | CloudCluster) -> Iterator[Session | CloudSessi
         yield session
 
 
-def _checked(cluster: Cluster) -> Cluster:
+def _must_have_drivers(cluster: Cluster) -> None:
+    """Raise an error if the inventory names a CNI or a load balancer for which scaler has no driver."""
     cni.driver_for(cluster.settings.cni)
     lb.driver_for(cluster.settings.loadbalancer)
-    return cluster
 
 
 def kubectl_of(cluster: Cluster) -> Path:
     """Return the verified kubectl of the cluster's own version; if that is not on this machine, one on the PATH."""
-    store, own = store_of(cluster), kubectl_binary(cluster.settings)
-    return Path(store.here(own) or shutil.which("kubectl") or store.path(own))
+    store = store_of(cluster)
+    binary = kubectl_binary(cluster.settings)
+    return Path(store.here(binary) or shutil.which("kubectl") or store.path(binary))
 
 
 def store_of(cluster: Cluster) -> Store:
@@ -323,6 +351,7 @@ def opened(cluster: Cluster) -> Iterator[Session]:
 
 
 def _must_be_current(cluster: Cluster) -> None:
+    """Raise StalePlanError if the inventory's file of hosts has changed since ``cluster`` was read."""
     if inventory.digest(cluster.hosts_file) != cluster.hosts_digest:
         raise StalePlanError(f"{cluster.hosts_file} was changed after it was read", hint="run the same command again")
 

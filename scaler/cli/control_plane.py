@@ -111,7 +111,7 @@ def _add_master_hosts(
 ) -> None:
     """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or one address."""
     from scaler.app.control_plane.add import plan_masters
-    from scaler.app.workers.add import choose
+    from scaler.app.new_hosts import choose
 
     drain = drain_flags.to_drain()
     new_host = host_flags.host_by_address(hosts)
@@ -176,7 +176,7 @@ def replace_master(
     Exit code 0: done. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
     from scaler.app.control_plane import replace as use_case
-    from scaler.app.workers.add import choose
+    from scaler.app.new_hosts import choose
 
     with changing("replace-master", flags) as command:
         drain = drain_flags.to_drain()
@@ -201,7 +201,7 @@ def add_etcd(
     Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
     from scaler.app.control_plane import add as use_case
-    from scaler.app.workers.add import choose
+    from scaler.app.new_hosts import choose
 
     with changing("add-etcd", flags) as command:
         new = host_flags.host_by_address(hosts)

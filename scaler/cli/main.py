@@ -15,7 +15,7 @@ from scaler.cli import lazy, usage
 from scaler.cli.about import version
 from scaler.discovery import find_modules
 
-_ALLOCATIONS = 20_000
+_ALLOCATIONS_PER_COLLECTION = 20_000
 
 app = typer.Typer(
     name="scaler",
@@ -34,8 +34,9 @@ app = typer.Typer(
 )
 
 
-def _version(wanted: bool) -> None:
-    if wanted:
+def _print_version(requested: bool) -> None:
+    """Print the version and exit, if --version is given."""
+    if requested:
         version()
         raise typer.Exit
 
@@ -43,7 +44,7 @@ def _version(wanted: bool) -> None:
 @app.callback()
 def _root(
     show_version: bool = typer.Option(
-        False, "--version", callback=_version, is_eager=True, help="Show the version and exit."
+        False, "--version", callback=_print_version, is_eager=True, help="Show the version and exit."
     ),
 ) -> None:
     """Grow and shrink Kubernetes clusters safely."""
@@ -64,12 +65,12 @@ def main() -> None:
     try:
         Path.home()
     except RuntimeError:
-        # As in a container. Otherwise each program decides by itself, and some create a directory called "~".
+        # A user in a container may have no home. Without HOME, some programs create a directory called "~".
         os.environ["HOME"] = "/"
-    # By default, a fifth of the time for imports and for thousands of nodes is spent in search of garbage.
-    gc.set_threshold(_ALLOCATIONS)
+    # By default, garbage collection takes a fifth of the time for imports and for thousands of nodes.
+    gc.set_threshold(_ALLOCATIONS_PER_COLLECTION)
     try:
         lazy.root_of(app)(prog_name="scaler")
     finally:
-        # Nor is there a need to search at the end.
+        # Skip the garbage collection at the program's exit.
         gc.freeze()

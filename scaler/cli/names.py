@@ -17,7 +17,9 @@ import typer
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-_HOSTS, _VARIABLES, _JOBS = "hosts.yml", "group_vars/all.yml", ("jobs.yaml", "jobs.yml")
+_HOSTS = "hosts.yml"
+_VARIABLES = "group_vars/all.yml"
+_JOBS = ("jobs.yaml", "jobs.yml")
 # The hosts that a command is for; other commands are for all hosts.
 _GROUPS = {
     "add-node": "standby",
@@ -41,7 +43,8 @@ def clusters() -> list[str]:
 
 def hosts(ctx: typer.Context) -> list[str]:
     """Return the hosts that the command can be used for."""
-    return _names(ctx, partial(_hosts, group=_GROUPS.get(ctx.info_name or "")))
+    command = ctx.info_name or ""
+    return _names(ctx, partial(_hosts, group=_GROUPS.get(command)))
 
 
 def standby(ctx: typer.Context) -> list[str]:
@@ -56,7 +59,7 @@ def pools(ctx: typer.Context) -> list[str]:
 
 def jobs(ctx: typer.Context) -> list[str]:
     """Return the jobs in jobs.yaml."""
-    return _names(ctx, lambda directory: _read(next(filter(Path.exists, map(directory.joinpath, _JOBS))))["jobs"])
+    return _names(ctx, _jobs)
 
 
 def runs(ctx: typer.Context) -> list[str]:
@@ -74,64 +77,91 @@ def labs() -> list[str]:
 def lab_hosts(ctx: typer.Context) -> list[str]:
     """Return the hosts of the command's lab."""
     with suppress(Exception):
-        return list(_hosts(_labs()[ctx.params.get("name") or "lab"], None))
+        lab = ctx.params.get("name") or "lab"
+        return list(_hosts(_labs()[lab], group=None))
     return []
 
 
 def _labs() -> dict[str, Path]:
+    """Return the inventory of each lab, by the lab's name."""
     directory = Path(os.environ.get("SCALER_LAB_DIR") or "/var/lib/scaler-lab")
     return {path.parent.name: path for path in directory.glob("*/inventory")}
 
 
 def _names(ctx: typer.Context, find: Callable[[Path], Iterable[str]]) -> list[str]:
-    """Return what ``find`` finds in the inventory of the command's cluster, without names that are given already."""
+    """Return the names that ``find`` reads from the cluster's inventory, except names on the command line."""
     with suppress(Exception):
-        given = [value for values in ctx.params.values() if isinstance(values, list | tuple) for value in values]
-        return [name for name in find(_directory(ctx)) if name not in given]
+        already_typed: list[str] = []
+        for value in ctx.params.values():
+            if isinstance(value, list | tuple):
+                already_typed += value
+        return [name for name in find(_directory(ctx)) if name not in already_typed]
     return []
 
 
 def _inventories() -> dict[str, Path]:
-    """Return the inventory of each cluster, from the directories in which ``places`` finds them."""
-    roots = [Path(root) for root in os.environ.get("SCALER_INVENTORIES", "").split(os.pathsep) if root]
-    found = _labs()
-    for root in (Path("inventories"), *reversed(roots)):
-        found |= {path.name: path for path in root.glob("*")}
-    return {name: path for name, path in found.items() if (path / _HOSTS).is_file() or (path / _VARIABLES).is_file()}
+    """Return the inventory of each cluster by name; $SCALER_INVENTORIES wins over ./inventories, and that over labs."""
+    search_path = os.environ.get("SCALER_INVENTORIES", "")
+    roots = [Path(root) for root in search_path.split(os.pathsep) if root]
+    roots.append(Path("inventories"))
+    directories = _labs()
+    for root in reversed(roots):
+        directories |= {path.name: path for path in root.glob("*")}
+    return {name: path for name, path in directories.items() if _is_inventory(path)}
+
+
+def _is_inventory(directory: Path) -> bool:
+    return (directory / _HOSTS).is_file() or (directory / _VARIABLES).is_file()
 
 
 def _directory(ctx: typer.Context) -> Path:
-    """Return the inventory of the command's cluster; if none is given yet, that of the only cluster."""
-    known = _inventories()
-    given = ctx.params.get("cluster") or os.environ.get("SCALER_CLUSTER")
-    if given:
-        return known.get(given) or Path(given).expanduser()
-    [only] = known.values()
-    return only
+    """Return the inventory of the command's cluster, or else of the only cluster; raises ValueError without either."""
+    inventories = _inventories()
+    cluster = ctx.params.get("cluster") or os.environ.get("SCALER_CLUSTER")
+    if cluster:
+        return inventories.get(cluster) or Path(cluster).expanduser()
+    [only_inventory] = inventories.values()
+    return only_inventory
 
 
 def _hosts(directory: Path, group: str | None) -> Iterable[str]:
     """Return the hosts that are written in ``group``, or all hosts if there are none."""
-    found = list(_members({"children": _read(directory / _HOSTS)}))
-    chosen = [host for place, host in found if place == group] or [host for _, host in found]
-    return dict.fromkeys(host for host in chosen if "[" not in host)
+    members = list(_members({"children": _read(directory / _HOSTS)}))
+    names = [host for host_group, host in members if host_group == group]
+    if not names:
+        names = [host for _, host in members]
+    # Each name once, and no ranges like w[1:3].
+    return dict.fromkeys(name for name in names if "[" not in name)
 
 
-def _members(inside: dict[str, Any], group: str = "") -> Iterator[tuple[str, str]]:
-    """Yield the group and the name of each host."""
-    for host in inside.get("hosts") or ():
+def _members(content: dict[str, Any], group: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the group and the name of each host in the ``content`` of an inventory's group, and in its children."""
+    for host in content.get("hosts") or ():
         yield group, host
-    for name, child in (inside.get("children") or {}).items():
+    children = content.get("children") or {}
+    for name, child in children.items():
         yield from _members(child or {}, name)
 
 
+def _jobs(directory: Path) -> Iterable[str]:
+    """Return the names of the jobs of the inventory in ``directory``."""
+    for file_name in _JOBS:
+        path = directory / file_name
+        if path.exists():
+            return list(_read(path)["jobs"])
+    return []
+
+
 def _runs(directory: Path) -> Iterable[str]:
+    """Return the names of the runs of the inventory in ``directory``, the newest first."""
     from scaler.engine.journal import journal_paths
 
-    return sorted({path.stem for path in journal_paths(_read(directory / _VARIABLES)["cluster_name"])}, reverse=True)
+    cluster = _read(directory / _VARIABLES)["cluster_name"]
+    return sorted({path.stem for path in journal_paths(cluster)}, reverse=True)
 
 
 def _read(path: Path) -> dict[str, Any]:
+    """Return the content of a YAML file."""
     from scaler.gateways.local import safe_yaml, text
 
     class Loader(safe_yaml.Loader):

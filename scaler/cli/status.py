@@ -142,26 +142,37 @@ def _wait(report: Report, source: _Source, seconds: int, every: float) -> Status
     from scaler.gateways.timeouts import Exact
     from scaler.model.durations import as_text
 
-    began, checks = source.clock.monotonic(), list[StatusView]()
+    began = source.clock.monotonic()
+    snapshot: StatusView
+    reported = ""
 
     def check() -> str:
-        before = _awaited(checks.pop()) if checks else ""
-        checks.append(source.read())
-        if (awaited := _awaited(checks[-1])) and awaited != before:
-            report.say(f"waiting ({source.clock.monotonic() - began:.0f} s of {as_text(seconds)}): {awaited}")
+        nonlocal snapshot, reported
+        snapshot = source.read()
+        awaited = _awaited(snapshot)
+        if awaited and awaited != reported:
+            elapsed = source.clock.monotonic() - began
+            report.say(f"waiting ({elapsed:.0f} s of {as_text(seconds)}): {awaited}")
+        reported = awaited
         return awaited
 
     # Equal pauses, so that the last one does not end long after the timeout.
-    if wait_while(source.clock, check, timeout=Exact(seconds), every=seconds / math.ceil(seconds / every)):
+    pause = seconds / math.ceil(seconds / every)
+    if wait_while(source.clock, check, timeout=Exact(seconds), every=pause):
         report.say(f"not healthy after {as_text(seconds)}")
-    return checks[-1]
+    return snapshot
 
 
 def _awaited(snapshot: StatusView) -> str:
+    """Return the first problem of an unhealthy cluster, with the number of others; empty for a healthy cluster."""
     if snapshot.error is None:
         return ""
-    first, *more = [problem.message for problem in snapshot.problems if not problem.warning] or [snapshot.error.message]
-    return first.partition("\n")[0] + (f" (and {len(more)} more)" if more else "")
+    messages = [problem.message for problem in snapshot.problems if not problem.warning]
+    first, *others = messages or [snapshot.error.message]
+    summary = first.partition("\n")[0]
+    if others:
+        summary += f" (and {len(others)} more)"
+    return summary
 
 
 def _data(seen: Value, found: Sequence[Problem]) -> dict[str, Any]:
@@ -173,8 +184,8 @@ def _watch(report: Report, snapshots: Iterator[StatusView]) -> None:
     try:
         if report.output is Output.text and sys.stdout.isatty():
             _redraw(snapshots)
-        for each in snapshots:
-            _print(report, each)
+        for snapshot in snapshots:
+            _print(report, snapshot)
             if report.pipe_closed:
                 return
     except KeyboardInterrupt:
@@ -190,8 +201,8 @@ def _redraw(snapshots: Iterator[StatusView]) -> None:
     from scaler.cli.output.console import out
 
     with Live(console=out(soft_wrap=False), auto_refresh=False, vertical_overflow="visible") as live:
-        for each in snapshots:
-            live.update(each.screen(), refresh=True)
+        for snapshot in snapshots:
+            live.update(snapshot.screen(), refresh=True)
 
 
 def _show(snapshot: StatusView) -> None:

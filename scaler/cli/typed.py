@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 import re
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from typer.core import TyperArgument, TyperOption
 
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping, Sequence
 
     from typer._click import Context
 
@@ -26,52 +26,83 @@ _SEVERAL_HOSTS = re.compile(r"[\s,\ufeff]|\[\w+:\w+(:\d+)?\]|^[\d.]+-[\d.]+$")
 
 
 def expand_hosts(ctx: Context) -> None:
-    """Replace each word that lists several hosts by those hosts; ``check`` raises an error of that later."""
-    for param in ctx.command.params:
-        words = ctx.params.get(param.name) if param.metavar in _HOST_LISTS else None
-        if words and any(map(_SEVERAL_HOSTS.search, words)):
-            from scaler.gateways.inventory import host_lists
+    """Replace each word that lists several hosts, like n1,n2, by the hosts.
 
-            try:
-                ctx.params[param.name] = host_lists.split(words)
-            except InputError as e:
-                ctx.meta[_ERROR] = e
-            # For some commands, no host means all.
-            if not ctx.params[param.name]:
-                ctx.meta[_ERROR] = _empty(param.name.upper())
+    An error is kept in the context: ``check`` raises it once the command can report it.
+    """
+    for param in ctx.command.params:
+        if param.metavar not in _HOST_LISTS:
+            continue
+        words = ctx.params.get(param.name) or ()
+        if not any(_SEVERAL_HOSTS.search(word) for word in words):
+            continue
+        from scaler.gateways.inventory import host_lists
+
+        try:
+            ctx.params[param.name] = host_lists.split(words)
+        except InputError as e:
+            ctx.meta[_ERROR] = e
+        # Some commands would take an empty list for all hosts.
+        if not ctx.params[param.name]:
+            ctx.meta[_ERROR] = _empty_value_error(param.name.upper())
 
 
 def check(ctx: Context) -> Iterator[str]:
     """Yield a warning for each value that a later one overrides; raises InputError for an ambiguous value."""
     if _ERROR in ctx.meta:
         raise ctx.meta[_ERROR]
-    options = [each for each in ctx.command.params if isinstance(each, TyperOption) and not each.is_flag]
+    options = [param for param in ctx.command.params if isinstance(param, TyperOption) and not param.is_flag]
+    typed_words = _parse_with_repeats(ctx, options)
+    _refuse_empty_arguments(ctx, typed_words)
+    for option in options:
+        if option.name in typed_words and not option.multiple:
+            flag = option.opts[0]
+            words = typed_words[option.name]
+            _check_value(flag, words[-1], ctx.params.get(option.name))
+            yield from _check_repeats(flag, words)
+
+
+def _parse_with_repeats(ctx: Context, options: Sequence[TyperOption]) -> dict[str, Any]:
+    """Parse the command line again; return its words by parameter, with all values of each of the ``options``."""
     parser = ctx.command.make_parser(ctx)
     for option in options:
         parser.add_option(option, option.opts, option.name, action="append")
-    given, _, _ = parser.parse_args(list(ctx.meta.get(WORDS, ())))
-    for argument in (each for each in ctx.command.params if isinstance(each, TyperArgument)):
-        words = given.get(argument.name)
-        if "" in (words if isinstance(words, tuple) else [words]):
-            raise _empty(argument.name.upper())
-    for option in (each for each in options if each.name in given and not each.multiple):
-        name, (*earlier, last) = option.opts[0], given[option.name]
-        _check_value(name, last, ctx.params.get(option.name))
-        if dropped := [each for each in earlier if each != last]:
-            repeated = f"{name} is given more than once: {', '.join(dropped)} and {last}"
-            if name in _TARGETS:
-                raise InputError(repeated, hint=f"give {name} once; run one command for each value")
-            yield f"{repeated}; only {last} is used"
+    command_line = list(ctx.meta.get(WORDS, ()))
+    typed_words, _, _ = parser.parse_args(command_line)
+    return typed_words
+
+
+def _refuse_empty_arguments(ctx: Context, typed_words: Mapping[str, object]) -> None:
+    """Raise InputError if a positional argument is an empty word."""
+    for param in ctx.command.params:
+        if isinstance(param, TyperArgument):
+            value = typed_words.get(param.name)
+            words = value if isinstance(value, tuple) else (value,)
+            if "" in words:
+                raise _empty_value_error(param.name.upper())
+
+
+def _check_repeats(option: str, words: Sequence[str]) -> Iterator[str]:
+    """Yield a warning if ``option`` has different values; raises InputError if it decides which machines change."""
+    last = words[-1]
+    overridden = [word for word in words if word != last]
+    if not overridden:
+        return
+    message = f"{option} is given more than once: {', '.join(overridden)} and {last}"
+    if option in _TARGETS:
+        raise InputError(message, hint=f"give {option} once; run one command for each value")
+    yield f"{message}; only {last} is used"
 
 
 def _check_value(option: str, word: str, value: object) -> None:
+    """Refuse an empty name, a sign on an absolute number, and NaN; ``value`` is the parsed ``word``."""
     if option in {"--pool", "--cluster"} and not word:
-        raise _empty(option)
+        raise _empty_value_error(option)
     if option in _ABSOLUTE and word.lstrip().startswith("+"):
         raise InputError(f"{option} {word}: the number is absolute, and takes no sign", hint="give the whole number")
     if isinstance(value, float) and math.isnan(value):
         raise InputError(f"{option} {word}: not a number")
 
 
-def _empty(name: str) -> InputError:
+def _empty_value_error(name: str) -> InputError:
     return InputError(f"{name} is empty", hint="give it a value, or leave it out; a variable of the shell may be unset")

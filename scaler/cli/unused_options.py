@@ -19,6 +19,14 @@ class _Unused(NamedTuple):
     when: str = ""
     unless: str = ""
 
+    def applies_to(self, command: str, given_options: list[str]) -> bool:
+        """Return whether this rule holds for ``command`` with the options on its command line."""
+        if self.commands and command not in self.commands:
+            return False
+        if self.when and self.when not in given_options:
+            return False
+        return self.unless not in given_options
+
 
 _ON_OWN_HOSTS = (
     _Unused("--count", ("add-node",), "a self-managed cluster gets only the hosts that you name"),
@@ -64,17 +72,32 @@ _IN_CLOUDS = (
 
 def warnings(command: str, context: Context) -> list[str]:
     """Return a warning for each option on the command line that has no effect."""
-    sources = {param.opts[0]: context.get_parameter_source(param.name) for param in context.command.params}
-    given = [option for option, source in sources.items() if source and source.name == "COMMANDLINE"]
-    own, cloud = (list(_matching(table, command, given)) for table in (_ON_OWN_HOSTS, _IN_CLOUDS))
-    if not (own or cloud) or "cluster" not in context.params:
-        return own
+    given_options = list(_options_on_command_line(context))
+    if_self_managed = list(_warnings_of(_ON_OWN_HOSTS, command, given_options))
+    if_managed = list(_warnings_of(_IN_CLOUDS, command, given_options))
+    # The inventory is read only if the kind of cluster matters.
+    if not if_self_managed and not if_managed:
+        return []
     from scaler.app.inventories import read_managed
 
-    return cloud if read_managed(context.params["cluster"]) else own
+    if "cluster" in context.params and read_managed(context.params["cluster"]):
+        return if_managed
+    return if_self_managed
 
 
-def _matching(table: tuple[_Unused, ...], command: str, given: list[str]) -> Iterator[str]:
-    for row in table:
-        if (not row.commands or command in row.commands) and row.when in {"", *given} and row.unless not in given:
-            yield from (f"{option} has no effect: {row.reason}" for option in given if option in row.options.split())
+def _options_on_command_line(context: Context) -> Iterator[str]:
+    """Yield the options that the user typed, not those with a default or a value from the environment."""
+    for param in context.command.params:
+        source = context.get_parameter_source(param.name)
+        if source and source.name == "COMMANDLINE":
+            yield param.opts[0]
+
+
+def _warnings_of(rules: tuple[_Unused, ...], command: str, given_options: list[str]) -> Iterator[str]:
+    """Yield a warning for each of the given options that one of the ``rules`` lists as unused."""
+    for rule in rules:
+        if not rule.applies_to(command, given_options):
+            continue
+        for option in given_options:
+            if option in rule.options.split():
+                yield f"{option} has no effect: {rule.reason}"

@@ -52,7 +52,9 @@ class ScalerCommand(TyperCommand):
     def format_options(self, ctx: Context, formatter: HelpFormatter) -> None:
         """Write the arguments and the options."""
         for title, kind in (("Arguments", TyperArgument), ("Options", TyperOption)):
-            if rows := [row for each in self.get_params(ctx) if isinstance(each, kind) and (row := _row(each, ctx))]:
+            params = [param for param in self.get_params(ctx) if isinstance(param, kind)]
+            rows = [_row(param, ctx) for param in params if not param.hidden]
+            if rows:
                 with formatter.section(title):
                     _write_rows(formatter, rows)
 
@@ -66,21 +68,24 @@ class ScalerCommand(TyperCommand):
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         """Parse ``args``; for an option of another tool, suggest the one that does the same here."""
+        # The words are checked later, for repeated and empty values.
         ctx.meta[WORDS] = tuple(args)
         try:
             return super().parse_args(ctx, args)
         except typer.BadParameter as e:
-            if isinstance(e.param, TyperOption) and (limits := _range(e.param)):
-                e.message = f"must be a {'whole ' * (e.param.type_descriptor.annotation is int)}number, {limits}."
+            if isinstance(e.param, TyperOption) and _range(e.param):
+                e.message = _range_message(e.param)
             raise
         except typer.TyperException as e:
-            own = _SYNONYMS.get(getattr(e, "option_name", ""))
-            if hasattr(e, "possibilities") and any(own in param.opts for param in self.params):
-                e.possibilities = [own]
+            # The error for an unknown option has its name, and the possibilities to suggest.
+            synonym = _SYNONYMS.get(getattr(e, "option_name", ""))
+            has_synonym = any(synonym in param.opts for param in self.params)
+            if has_synonym and hasattr(e, "possibilities"):
+                e.possibilities = [synonym]
             raise
 
     def invoke(self, ctx: Context) -> Any:  # noqa: ANN401 - inherited
-        """Run the command."""
+        """Run the command, with lists like n1,n2 split into hosts, and with its cluster added to hints."""
         expand_hosts(ctx)
         with hints.complete_for(ctx):
             return super().invoke(ctx)
@@ -100,6 +105,7 @@ class ScalerGroup(TyperGroup):
         try:
             return super().parse_args(ctx, args)
         except typer.TyperException as e:
+            # Only the error for an unknown option has both attributes.
             if hasattr(e, "possibilities") and hasattr(e, "option_name"):
                 e.message += f". Options go after the command: {ctx.command_path} COMMAND {e.option_name} ..."
             raise
@@ -109,10 +115,11 @@ class ScalerGroup(TyperGroup):
         if isinstance(self.commands, LazyCommands):
             helps = self.commands.helps()
         else:
-            helps = {name: each.help or "" for name, each in self.commands.items() if not each.hidden}
+            helps = {name: command.help or "" for name, command in self.commands.items() if not command.hidden}
         summaries = {name: text.partition("\n\n")[0] for name, text in helps.items()}
         width = max(map(len, summaries))
-        for title, names in ({"Commands": tuple(summaries)} if ctx.parent else SECTIONS).items():
+        sections = {"Commands": tuple(summaries)} if ctx.parent else SECTIONS
+        for title, names in sections.items():
             with formatter.section(title):
                 _write_rows(formatter, [(name.ljust(width), summaries[name]) for name in names])
 
@@ -137,48 +144,66 @@ def _placeholder(param: TyperArgument | TyperOption) -> str:
     """Return the word that stands for the value: HOST, N, text|json."""
     value = param.type_descriptor
     if param.metavar:
+        # [HOST]... becomes HOST.
         return re.sub(r"^\[(\w+)\]$", r"\1", param.metavar.removesuffix("..."))
     if isinstance(param, TyperArgument):
         return param.name.upper()
-    if value.is_choice and len(choices := "|".join(map(str, value.choices or ()))) <= _NAME_WIDTH:
-        return choices
+    if value.is_choice:
+        choices = "|".join(_choices(param))
+        if len(choices) <= _NAME_WIDTH:
+            return choices
     if value.is_path:
         return "PATH"
-    return "N" if value.annotation in {int, float} else max(param.opts, key=len).rpartition("-")[2].upper()
+    if value.annotation in {int, float}:
+        return "N"
+    # --resource-group gets GROUP.
+    longest_name = max(param.opts, key=len)
+    return longest_name.split("-")[-1].upper()
+
+
+def _choices(param: TyperArgument | TyperOption) -> list[str]:
+    return [str(choice) for choice in param.type_descriptor.choices or ()]
 
 
 def _usage(argument: TyperArgument) -> str:
-    words = _placeholder(argument) + ("" if argument.nargs == 1 else "...")
-    return words if argument.required else f"[{words}]"
+    """Return ``argument`` as the usage line shows it: HOST, HOST... or [HOST...]."""
+    usage = _placeholder(argument)
+    if argument.nargs != 1:
+        usage += "..."
+    return usage if argument.required else f"[{usage}]"
 
 
-def _row(param: TyperArgument | TyperOption, ctx: Context) -> tuple[str, str] | None:
-    """Return the two columns of ``param`` in the help; None if it is hidden."""
-    if param.hidden:
-        return None
+def _row(param: TyperArgument | TyperOption, ctx: Context) -> tuple[str, str]:
+    """Return the two columns of ``param`` in the help: its syntax and its description."""
+    description = " ".join([param.help or "", *_notes(param, ctx)])
     if isinstance(param, TyperArgument):
-        return _usage(param).strip("[]"), " ".join([param.help or "", *_notes(param, ctx)])
-    names = " / ".join(
-        ", ".join(sorted(each, key=len)) for each in (_current_names(param), param.secondary_opts) if each
-    )
-    return names if param.is_flag else f"{names} {_placeholder(param)}", " ".join(
-        [param.help or "", *_notes(param, ctx)]
-    )
+        return _usage(param).strip("[]"), description
+    syntax = ", ".join(sorted(_current_names(param), key=len))
+    if negations := param.secondary_opts:
+        syntax += " / " + ", ".join(sorted(negations, key=len))
+    if not param.is_flag:
+        syntax += " " + _placeholder(param)
+    return syntax, description
 
 
 def _current_names(option: TyperOption) -> list[str]:
     """Return the names for the help. The names from the second long one on are older, and only keep working."""
     long_names = [name for name in option.opts if name.startswith("--")]
-    return option.opts[: option.opts.index(long_names[1])] if long_names[1:] else option.opts
+    if len(long_names) <= 1:
+        return option.opts
+    first_old_name = option.opts.index(long_names[1])
+    return option.opts[:first_old_name]
 
 
 def _notes(param: TyperArgument | TyperOption, ctx: Context) -> list[str]:
     """Return sentences on the limits and the default of ``param``."""
     notes = []
+    # A minimum of 0 alone is not worth a note.
     if param.min or param.max is not None:
         notes.append(f"{_range(param).capitalize()}.")
+    # A placeholder in upper case does not list the choices itself.
     if isinstance(param, TyperOption) and param.type_descriptor.is_choice and _placeholder(param).isupper():
-        notes.append(f"One of {', '.join(map(str, param.type_descriptor.choices or ()))}.")
+        notes.append(f"One of {', '.join(_choices(param))}.")
     if param.required and isinstance(param, TyperOption):
         notes.append(f"Required, unless ${param.envvar} is set." if param.envvar else "Required.")
     elif param.envvar:
@@ -189,20 +214,36 @@ def _notes(param: TyperArgument | TyperOption, ctx: Context) -> list[str]:
 
 
 def _range(param: TyperArgument | TyperOption) -> str:
+    """Return the limits of a number, like "from 1 to 100"; empty if it has none."""
+    if param.min is None and param.max is None:
+        return ""
     if param.max is None:
-        return "" if param.min is None else f"at least {param.min}"
-    return f"at most {param.max}" if param.min is None else f"from {param.min} to {param.max}"
+        return f"at least {param.min}"
+    if param.min is None:
+        return f"at most {param.max}"
+    return f"from {param.min} to {param.max}"
+
+
+def _range_message(option: TyperOption) -> str:
+    """Return the message for an invalid value of an option that takes a number within limits."""
+    kind = "whole number" if option.type_descriptor.annotation is int else "number"
+    return f"must be a {kind}, {_range(option)}."
 
 
 def _default(param: TyperArgument | TyperOption, ctx: Context) -> str:
+    """Return the default of ``param`` as the help shows it; empty if it shows none."""
     if isinstance(param.show_default, str):
         return param.show_default
     value = param.get_default(ctx, call=False)
     if not param.show_default or value is None:
         return ""
     if isinstance(value, bool):
-        return (param.opts if value else param.secondary_opts)[0] if param.secondary_opts else ""
-    return ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+        # Only a pair like --x / --no-x shows its default.
+        names = param.opts if value else param.secondary_opts
+        return names[0] if param.secondary_opts else ""
+    if isinstance(value, list | tuple):
+        return ", ".join(map(str, value))
+    return str(value)
 
 
 def _wrapped(text: str, width: int) -> list[str]:
@@ -214,25 +255,38 @@ def _wrapped(text: str, width: int) -> list[str]:
 
 def _write_rows(formatter: HelpFormatter, rows: list[tuple[str, str]]) -> None:
     """Write two columns; the text of a long name begins on the next line."""
-    first = max((len(name) for name, _ in rows if len(name) <= _NAME_WIDTH), default=0) + 2
-    indent = " " * formatter.current_indent
+    short_lengths = [len(name) for name, _ in rows if len(name) <= _NAME_WIDTH]
+    name_width = max(short_lengths, default=0) + 2
+    indent = formatter.current_indent
+    text_indent = indent + name_width
     for name, text in rows:
-        lines = _wrapped(text, formatter.width - len(indent) - first)
-        head = name.ljust(first) + lines.pop(0) if lines and len(name) <= _NAME_WIDTH else name
-        formatter.write("".join(f"{indent}{line}\n" for line in [head, *(" " * first + each for each in lines)]))
+        lines = _wrapped(text, formatter.width - text_indent)
+        first_line = name
+        if lines and len(name) <= _NAME_WIDTH:
+            first_line = name.ljust(name_width) + lines.pop(0)
+        _write_lines(formatter, [first_line], indent)
+        _write_lines(formatter, lines, text_indent)
 
 
 def _write_description(command: Command, formatter: HelpFormatter) -> None:
+    """Write each paragraph of the command's help, wrapped and indented."""
     for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
         formatter.write_paragraph()
-        formatter.write("".join(f"  {line}\n" for line in _wrapped(paragraph, formatter.width - 2)))
+        _write_lines(formatter, _wrapped(paragraph, formatter.width - 2), indent=2)
 
 
 def _write_epilog(command: Command, formatter: HelpFormatter) -> None:
     """Write each paragraph of the epilog; one that users copy stays on one line."""
-    if command.epilog:
-        formatter.write_paragraph()
-        for paragraph in inspect.cleandoc(command.epilog).split("\n\n"):
-            lines = paragraph.splitlines() if _COPIED.search(paragraph) else _wrapped(paragraph, formatter.width - 2)
-            indent = "    " if paragraph.startswith(("scaler ", "sudo ", "source ")) else "  "
-            formatter.write("".join(f"{indent}{line}\n" for line in lines))
+    if not command.epilog:
+        return
+    formatter.write_paragraph()
+    for paragraph in inspect.cleandoc(command.epilog).split("\n\n"):
+        lines = paragraph.splitlines() if _COPIED.search(paragraph) else _wrapped(paragraph, formatter.width - 2)
+        is_example = paragraph.startswith(("scaler ", "sudo ", "source "))
+        indent = 4 if is_example else 2
+        _write_lines(formatter, lines, indent)
+
+
+def _write_lines(formatter: HelpFormatter, lines: list[str], indent: int) -> None:
+    for line in lines:
+        formatter.write(" " * indent + line + "\n")

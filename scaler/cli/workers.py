@@ -135,13 +135,14 @@ def _require_only_pool(cluster: CloudCluster, hosts: Sequence[str], pool: str) -
 
 def _add_hosts(command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, *, keep_going: bool) -> None:
     """Add workers to a self-managed cluster; ``hosts`` are names in the inventory, or one address."""
+    from scaler.app.new_hosts import choose
     from scaler.app.workers import add
 
     new_host = host_flags.host_by_address(hosts)
     host_names = new_host.name if new_host else " ".join(hosts)
 
     def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return add.choose(cluster, hosts, new_host)
+        return choose(cluster, hosts, new_host)
 
     def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
         prepared = add.prepare(session, chosen_hosts, keep_going=keep_going, progress=command.report.say)

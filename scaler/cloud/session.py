@@ -44,7 +44,7 @@ class CloudSession(Runner):
         self.clock = SystemClock()
         pins.keep(cluster.settings.admin_kubeconfig)
         # The API of a managed cluster, and the tokens of its credential plugin, may be behind the operator's proxy.
-        self._kube = Kube.connect(cluster.settings.admin_kubeconfig, proxy_variables=True)
+        self._kube = Kube.connect(cluster.settings.admin_kubeconfig, proxy_variables=True, managed=True)
 
     @property
     def poll_seconds(self) -> float:
@@ -88,11 +88,13 @@ class CloudSession(Runner):
     def find(self, ref: str) -> Pool:
         """Return the pool of that name or ID; raises InputError where there is none, or several."""
         pools = self.cloud.pools()
-        found = [pool for pool in pools if pool.id == ref] or [pool for pool in pools if pool.name == ref]
-        if len(found) == 1:
-            return found[0]
-        if found:
-            ids = ", ".join(pool.id for pool in found)
+        matches = [pool for pool in pools if pool.id == ref]
+        if not matches:
+            matches = [pool for pool in pools if pool.name == ref]
+        if len(matches) == 1:
+            return matches[0]
+        if matches:
+            ids = ", ".join(pool.id for pool in matches)
             raise InputError(f"several pools are called {ref}: {ids}", hint="name the ID")
         names = ", ".join(pool.name for pool in pools) or "none"
         raise InputError(f"cluster {self.name} has no pool {ref}", hint=f"its pools: {names}")
@@ -134,7 +136,7 @@ def api_version(kube: Kube) -> str:
 
 def kubectl_of(cluster: CloudCluster) -> Path:
     """Return the program for ``scaler kubectl``: the one that the inventory names, or the one on the PATH."""
-    found = shutil.which(cluster.settings.kubectl)
-    if found is None:
+    program = shutil.which(cluster.settings.kubectl)
+    if program is None:
         raise InputError(f"there is no program {cluster.settings.kubectl}", hint="set kubectl in the inventory")
-    return Path(found)
+    return Path(program)

@@ -99,7 +99,8 @@ def _usage(name: str) -> str:
 def _parameters(command: Command) -> Iterator[Parameter]:
     for kind in (TyperArgument, TyperOption):
         for param in command.params:
-            if isinstance(param, kind) and (row := _row(param, typer.Context(command))):
+            if isinstance(param, kind) and not param.hidden:
+                row = _row(param, typer.Context(command))
                 yield Parameter(param.opts[0] if kind is TyperOption else "", *row, param.required)
 
 

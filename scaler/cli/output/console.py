@@ -35,16 +35,19 @@ class _Console(Console):
     """A console that wraps text itself: rich either breaks commands, or leaves it to the terminal to break words."""
 
     def print(self, *objects: Any, **options: Any) -> None:  # noqa: ANN401 - inherited
-        """Print ``objects``."""
+        """Print ``objects``; wrap them first if the console has a width, and rich does not wrap (``soft_wrap``)."""
         if self.soft_wrap and self.width < _UNLIMITED:
             objects = tuple(map(self._wrapped, objects))
         super().print(*objects, **options)
 
     def _wrapped(self, item: RenderableType) -> RenderableType:
+        """Return ``item`` with its text wrapped to the console's width; other things, like tables, stay."""
         if isinstance(item, Group):
             return Group(*map(self._wrapped, item.renderables))
-        if isinstance(item, str | Text):
-            lines = (Text(item) if isinstance(item, str) else item).split(allow_blank=True)
+        if isinstance(item, str):
+            item = Text(item)
+        if isinstance(item, Text):
+            lines = item.split(allow_blank=True)
             return Text("\n").join(_wrapped_line(line, self.width) for line in lines)
         return item
 
@@ -55,20 +58,28 @@ def _wrapped_line(line: Text, width: int) -> Text:
     if cell_len(plain) <= width:
         return line
     label = _LABEL.match(plain)
-    start = label.end() if label else 0
-    indent = start or 2
-    commands = [found.span() for found in hints.commands(plain)]
-    gaps = [
-        gap.span()
-        for gap in re.finditer(r" +|$", plain)
-        if gap.start() > start and not any(first < gap.start() < last for first, last in commands)
-    ]
-    rows, begin, room = [], 0, width
-    for (end, after), (next_end, _) in pairwise(gaps):
-        if cell_len(plain[begin:next_end]) > room:
-            rows.append(line[begin:end])
-            begin, room = after, width - indent
-    return Text("\n" + " " * indent).join([*rows, line[begin:]])
+    label_width = label.end() if label else 0
+    indent = label_width or 2
+    rows = []
+    row_start = 0
+    row_width = width
+    for gap, next_gap in pairwise(_breakable_gaps(plain, label_width)):
+        with_next_word = plain[row_start : next_gap.start()]
+        if cell_len(with_next_word) > row_width:
+            rows.append(line[row_start : gap.start()])
+            row_start = gap.end()
+            row_width = width - indent
+    rows.append(line[row_start:])
+    return Text("\n" + " " * indent).join(rows)
+
+
+def _breakable_gaps(line: str, label_width: int) -> Iterator[re.Match[str]]:
+    """Yield the spaces at which ``line`` may break, and its end: after its label, and outside of commands."""
+    commands = list(hints.commands(line))
+    for gap in re.finditer(r" +|$", line):
+        is_in_command = any(command.start() < gap.start() < command.end() for command in commands)
+        if gap.start() > label_width and not is_in_command:
+            yield gap
 
 
 def out(*, soft_wrap: bool = True) -> Console:
@@ -94,6 +105,7 @@ def text(screen: RenderableType) -> str:
 
 
 def _console(*, file: IO[str] | None = None, stderr: bool = False, soft_wrap: bool = True) -> Console:
+    """Return a console that prints text as it is, and wraps lines only on a terminal."""
     console = _Console(file=file, stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=soft_wrap)
     if not console.file.isatty():
         console.width = _UNLIMITED
@@ -102,6 +114,8 @@ def _console(*, file: IO[str] | None = None, stderr: bool = False, soft_wrap: bo
 
 def lines(rows: Sequence[Sequence[str]]) -> Iterator[str]:
     """Yield a line for each row, with aligned columns."""
-    widths = [max(len(cell) for cell in column) for column in zip(*rows, strict=True)]
+    columns = zip(*rows, strict=True)
+    widths = [max(map(len, column)) for column in columns]
     for row in rows:
-        yield "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
+        cells = [cell.ljust(width) for cell, width in zip(row, widths, strict=True)]
+        yield "  ".join(cells).rstrip()

@@ -20,8 +20,12 @@ if TYPE_CHECKING:
     from typer._click import Context
 
 # The keys of results whose text can have a command for the user.
-_KEYS = frozenset({"hint", "next", "instead", "warnings", "later", "left", "failed", "problems", "error", "reason"})
+_HINT_KEYS = frozenset(
+    {"hint", "next", "instead", "warnings", "later", "left", "failed", "problems", "error", "reason"}
+)
 _OTHER_PROGRAMS = ("etcdctl", "journalctl", "systemctl", "ssh-keygen", "chmod", "chown", "sudo", "pip", "pipx", "uv")
+_START_OF_WORD = r"(?<![^\s(])"
+_END_OF_WORD = r"(?![\w-])"
 _WORD = r"""(?:'[^'\n]*'|"[^"\n]*"|[^\s;(),.:'"]|[,.:](?=\S)|(?<= )\.)+"""
 
 # The commands that are running: one, or none. Threads print hints too, so this is no context variable.
@@ -40,69 +44,129 @@ def complete_for(context: Context) -> Iterator[None]:
 
 def commands(text: str) -> Iterator[re.Match[str]]:
     """Yield the commands in ``text``: those of scaler, and of the other programs that hints suggest."""
-    own = getattr(_running[-1].find_root().command, "commands", ()) if _running else ()
-    starts = "|".join([*(f"scaler {name}" for name in own), *_OTHER_PROGRAMS, "ETCDCTL_API=3"])
-    return re.finditer(rf"(?<![^\s(])(?:{starts})(?![\w-])(?: {_WORD})*", text)
+    beginnings = []
+    if _running:
+        root = _running[-1].find_root().command
+        beginnings = [f"scaler {name}" for name in getattr(root, "commands", ())]
+    beginnings += [*_OTHER_PROGRAMS, "ETCDCTL_API=3"]
+    any_beginning = "|".join(beginnings)
+    return re.finditer(f"{_START_OF_WORD}(?:{any_beginning}){_END_OF_WORD}(?: {_WORD})*", text)
 
 
 def for_cluster(text: str) -> str:
     """Return ``text`` with the user's cluster in each command of scaler that needs one and names none."""
-    given = _running[-1].params if _running else {}
-    # adopt has no --cluster.
-    cluster = given.get("cluster") or ("refresh" in given and (_path(given["directory"]) or given["name"]))
+    cluster = _given_cluster()
     if not cluster:
         return text
-    for found in reversed(list(commands(text))):
-        if not text.startswith(":", found.end()):
-            text = text[: found.start()] + _completed(found[0], cluster) + text[found.end() :]
+    # From the last command to the first, so that the positions of the others stay valid.
+    for command in reversed(list(commands(text))):
+        before = text[: command.start()]
+        after = text[command.end() :]
+        # Before a colon, a command is the subject of a message, not a suggestion.
+        if not after.startswith(":"):
+            text = before + _with_cluster(command.group(), cluster) + after
     return text
 
 
 def for_relative_size(hint: str, plan: object) -> str:
     """Return ``hint`` with the absolute size of the confirmed ``plan``, if the command would apply a +N or -N again."""
-    given = _running[-1].params if _running else {}
-    size = given.get("to") or given.get("workers") or (f"+{given['count']}" if "count" in given else "")
-    sizing, wants = getattr(plan, "sizing", None), getattr(plan, "wants", None)
-    wanted = sizing.wanted if sizing else wants and wants.size
-    if wanted is None or not str(size).startswith(("+", "-")):
+    given_size = _given_size()
+    planned_size = _planned_size(plan)
+    if planned_size is None or not given_size.startswith(("+", "-")):
         return hint
-    pool = given.get("pool")
-    command = f"scaler scale --pool {shlex.quote(pool)} --to {wanted}" if pool else f"scaler scale --workers {wanted}"
-    again = f"{size} would be applied again, so repeat the command with the absolute size: {command}"
-    return "\n".join(filter(None, [hint, again]))
+    if pool := _given_options().get("pool"):
+        command = f"scaler scale --pool {shlex.quote(pool)} --to {planned_size}"
+    else:
+        command = f"scaler scale --workers {planned_size}"
+    advice = f"{given_size} would be applied again, so repeat the command with the absolute size: {command}"
+    return f"{hint}\n{advice}" if hint else advice
 
 
 def in_data(value: Any, *, key: str = "") -> Any:  # noqa: ANN401 - any JSON value
-    """Return the result ``value`` with ``for_cluster`` applied to its hints; other text stays as it is."""
+    """Return the JSON ``value`` of ``key`` with the user's cluster in its hints; other text stays as it is."""
+    is_hint = key in _HINT_KEYS
+    if isinstance(value, dict) and is_hint:
+        # All text below the key of a hint counts as a hint.
+        return {name: in_data(item, key=key) for name, item in value.items()}
     if isinstance(value, dict):
-        return {name: in_data(item, key=key if key in _KEYS else name) for name, item in value.items()}
+        return {name: in_data(item, key=name) for name, item in value.items()}
     if isinstance(value, list | tuple):
         return [in_data(item, key=key) for item in value]
-    return for_cluster(value) if isinstance(value, str) and key in _KEYS else value
+    if isinstance(value, str) and is_hint:
+        return for_cluster(value)
+    return value
 
 
-def _path(directory: Path | str | None) -> str:
-    return str(Path(directory).absolute()) if directory else ""
+def _given_options() -> dict[str, Any]:
+    """Return the options and arguments of the running command, by name."""
+    return _running[-1].params if _running else {}
 
 
-def _completed(command: str, cluster: str) -> str:
-    own, dashes, passed_on = command.partition(" -- ")
-    words = own.split(" ")
+def _given_cluster() -> str:
+    """Return the cluster of the running command as the user named it; empty if it has none."""
+    options = _given_options()
+    # Only adopt has --refresh. It names its cluster by --directory or --name.
+    if "refresh" not in options:
+        return options.get("cluster") or ""
+    if options["directory"]:
+        return str(Path(options["directory"]).absolute())
+    return options["name"] or ""
+
+
+def _given_size() -> str:
+    """Return the size that the running command requests with --to, --workers or --count, like 10 or +3."""
+    options = _given_options()
+    if "count" in options:
+        return f"+{options['count']}"
+    return str(options.get("to") or options.get("workers") or "")
+
+
+def _planned_size(plan: object) -> int | None:
+    """Return the size that a plan sets, if any: a plan for hosts has it in ``sizing``, one for a pool in ``wants``."""
+    size: int | None = None
+    if sizing := getattr(plan, "sizing", None):
+        size = sizing.wanted
+    elif wants := getattr(plan, "wants", None):
+        size = wants.size
+    return size
+
+
+def _with_cluster(command: str, cluster: str) -> str:
+    """Return ``command`` with the options that name ``cluster``; they go before a ``--``, if it has one."""
+    before_dashes, dashes, after_dashes = command.partition(" -- ")
+    for word in _missing_cluster_options(before_dashes.split(" "), cluster):
+        before_dashes += " " + shlex.quote(word)
+    return before_dashes + dashes + after_dashes
+
+
+def _missing_cluster_options(words: list[str], cluster: str) -> list[str]:
+    """Return the options that the command in ``words`` needs to name ``cluster``; none if it names one already."""
     options = {word.partition("=")[0] for word in words}
-    missing = []
     if words[:2] == ["scaler", "adopt"]:
-        if "--refresh" in options and "--name" not in options:
-            missing = ["--name", Path(cluster).resolve().name, "--directory", cluster]
-            missing = missing if "/" in cluster or Path(cluster).is_file() or cluster == "." else ["--name", cluster]
-    elif "scaler" in words[:2] and not options & {"--cluster", "-c"} and _has_cluster(words):
-        missing = ["--cluster", cluster]
-    return " ".join([own, *map(shlex.quote, missing)]) + dashes + passed_on
+        needs_name = "--refresh" in options and "--name" not in options
+        return _adopt_options(cluster) if needs_name else []
+    # The first word can be sudo.
+    is_scaler = "scaler" in words[:2]
+    names_cluster = "--cluster" in options or "-c" in options
+    if is_scaler and not names_cluster and _accepts_cluster(words):
+        return ["--cluster", cluster]
+    return []
 
 
-def _has_cluster(words: list[str]) -> bool:
+def _adopt_options(cluster: str) -> list[str]:
+    """Return the options of adopt for ``cluster``, which is a name or a path."""
+    is_path = "/" in cluster or Path(cluster).is_file() or cluster == "."
+    if is_path:
+        return ["--name", Path(cluster).resolve().name, "--directory", cluster]
+    return ["--name", cluster]
+
+
+def _accepts_cluster(words: list[str]) -> bool:
     """Return whether the command that ``words`` call has the option --cluster."""
     command = _running[-1].find_root().command
-    for word in words[words.index("scaler") + 1 :]:
+    after_scaler = words[words.index("scaler") + 1 :]
+    # Descend through groups, like "job", to the command.
+    for word in after_scaler:
         if isinstance(command, TyperGroup):
             command = command.commands.get(word, command)
     return any(param.name == "cluster" for param in command.params)

@@ -13,7 +13,7 @@ from scaler.cli.output.report import Output
 from scaler.model.summaries import FEW, by_host, host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Sequence
     from datetime import datetime
 
     from rich.status import Status
@@ -37,7 +37,8 @@ class _Elapsed:
 
     def __rich__(self) -> Text:
         """Return the text for this refresh."""
-        return Text.assemble(self.text, (f" {self._now() - self._began:.0f} s", "dim"))
+        seconds = self._now() - self._began
+        return Text.assemble(self.text, (f" {seconds:.0f} s", "dim"))
 
 
 class ProgressPrinter:
@@ -49,7 +50,7 @@ class ProgressPrinter:
 
     def __init__(self, report: Report) -> None:
         self._report = report
-        self._status: Status | None = None
+        self._spinner: Status | None = None
         self._label: _Elapsed
         self._began: datetime | None = None
         self._summarizes = False
@@ -66,15 +67,16 @@ class ProgressPrinter:
             self._print(event)
 
     def _print(self, event: Event) -> None:
+        """Print one event for people."""
         if event.kind == "run-started":
             self._summarizes = len(event.hosts) > FEW and not self._report.verbose
         elif event.kind == "step-intent":
             self._began = event.at
-            self._spin(f"{steps.find(event.step).title} ({self._names(event.hosts)})")
+            self._start_spinner(self._step_with_hosts(event))
         elif event.kind == "undo-intent":
             self._print_undo(event)
-        elif event.kind == "step-progress" and self._status is not None and not self._rolling_back:
-            self._show(steps.find(event.step).title, event)
+        elif event.kind == "step-progress" and self._spinner is not None and not self._rolling_back:
+            self._update_spinner(event)
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
         elif event.kind == "lease-left":
@@ -82,62 +84,96 @@ class ProgressPrinter:
         else:
             self._print_outcome(event)
 
-    def _show(self, title: str, event: Event) -> None:
+    def _update_spinner(self, event: Event) -> None:
         """Show the progress of a step beside the spinner; without the step's title if the line would be cut off."""
-        text = f"{title}: {event.message}" if event.message else f"{title} ({self._names(event.hosts)})"
-        fits = len(text) + _SPINNER_COLUMNS <= self._report.err.width
-        self._label.text = text if fits else event.message or text
+        if not event.message:
+            self._label.text = self._step_with_hosts(event)
+            return
+        with_title = f"{steps.find(event.step).title}: {event.message}"
+        fits = len(with_title) + _SPINNER_COLUMNS <= self._report.err.width
+        self._label.text = with_title if fits else event.message
 
     def _print_undo(self, event: Event) -> None:
+        """Show that a step is being undone; a summary shows only the start of each host's rollback."""
         if not self._summarizes:
-            self._spin(f"rolling back: {steps.find(event.step).title} ({self._names(event.hosts)})")
+            self._start_spinner(f"rolling back: {self._step_with_hosts(event)}")
         elif not self._rolling_back.issuperset(event.hosts):
-            if not self._rolling_back:
-                self._print_results()
-            done = len(self._rolling_back)
-            self._rolling_back.update(event.hosts)
-            if self._report.err.is_terminal or done % _UNDONE_PER_LINE == 0:
-                self._spin(f"rolling back {self._names(event.hosts)}" + (f" ({done} done)" if done else ""))
+            self._print_rollback_start(event.hosts)
+
+    def _print_rollback_start(self, hosts: Sequence[str]) -> None:
+        """Show that ``hosts`` are rolled back next; without a terminal, print one line for many hosts."""
+        done_count = len(self._rolling_back)
+        self._rolling_back.update(hosts)
+        text = f"rolling back {self._names(hosts)}"
+        if done_count:
+            text += f" ({done_count} done)"
+        else:
+            # The failures come before the first rollback.
+            self._print_results()
+        if self._report.err.is_terminal or done_count % _UNDONE_PER_LINE == 0:
+            self._start_spinner(text)
 
     def _print_outcome(self, event: Event) -> None:
+        """Print how a host or a step ended; a summary collects the hosts until the step or the run ends."""
         if event.kind in {"host-failed", "host-left"}:
             self._failures.append(event)
         elif event.kind == "host-undone":
             self._undone += event.hosts
-        if not self._summarizes or event.kind in {"step-done", "run-ended"}:
+        has_ended = event.kind in {"step-done", "run-ended"}
+        if has_ended or not self._summarizes:
             self._print_results()
-        if event.kind in {"step-done", "run-ended"}:
-            self._stop()
+        if has_ended:
+            self._stop_spinner()
             self._rolling_back.clear()
         if event.kind == "step-done" and event.hosts:
-            seconds = (event.at - self._began).total_seconds() if self._began else 0.0
-            result = event.message or steps.find(event.step).title
-            self._report.err.print(f"✓ {result}: {self._names(event.hosts)} ({seconds:.1f} s)")
+            self._print_step_done(event)
+
+    def _print_step_done(self, event: Event) -> None:
+        """Print a finished step with its hosts and its duration."""
+        seconds = (event.at - self._began).total_seconds() if self._began else 0.0
+        result = event.message or steps.find(event.step).title
+        self._report.err.print(f"✓ {result}: {self._names(event.hosts)} ({seconds:.1f} s)")
 
     def _print_results(self) -> None:
         """Print the hosts that have failed or were rolled back since the last call."""
         if self._failures:
-            self._stop()
-            # The error at the end has the rest, such as the line of a log.
-            firsts = ((", ".join(each.hosts), each.message.partition("\n")[0]) for each in self._failures)
-            paragraph(self._report.err, shown(by_host(((who, f"✗ {who}: {why}") for who, why in firsts), "")), "red")
+            self._stop_spinner()
+            paragraph(self._report.err, _describe_failures(self._failures), "red")
         if self._undone:
             self._report.err.print(f"↩ {self._names(self._undone)}: this run's changes were rolled back")
-        self._failures, self._undone = [], []
+        self._failures = []
+        self._undone = []
+
+    def _step_with_hosts(self, event: Event) -> str:
+        """Return a text like "Drain nodes (n1, n2)"."""
+        return f"{steps.find(event.step).title} ({self._names(event.hosts)})"
 
     def _names(self, hosts: Iterable[str]) -> str:
+        """Return the names of ``hosts`` as text; a long list is shortened, except with --verbose."""
         return shown(host_list(hosts), verbose=self._report.verbose)
 
-    def _spin(self, text: str) -> None:
-        self._stop()
+    def _start_spinner(self, text: str) -> None:
+        """Show ``text`` beside a new spinner; without a terminal, print it as a line."""
+        self._stop_spinner()
         if self._report.err.is_terminal:
             self._label = _Elapsed(text, self._report.err.get_time)
-            self._status = self._report.err.status(self._label)
-            self._status.start()
+            self._spinner = self._report.err.status(self._label)
+            self._spinner.start()
         else:
             self._report.err.print(f"… {text}")
 
-    def _stop(self) -> None:
-        if self._status is not None:
-            self._status.stop()
-            self._status = None
+    def _stop_spinner(self) -> None:
+        if self._spinner is not None:
+            self._spinner.stop()
+            self._spinner = None
+
+
+def _describe_failures(failures: Sequence[Event]) -> str:
+    """Return the first line of each failure; the failures of many hosts are summarized."""
+    host_lines = []
+    for failure in failures:
+        hosts = ", ".join(failure.hosts)
+        # The error at the end has the other lines, such as the line of a log.
+        reason = failure.message.partition("\n")[0]
+        host_lines.append((hosts, f"✗ {hosts}: {reason}"))
+    return shown(by_host(host_lines, ""))

@@ -104,6 +104,15 @@ def test_the_same_command_finishes_what_failed_after_the_node_was_deleted(live: 
     assert live.fakes.playbooks.hosts.keys() == {"n2", "w1"}
 
 
+def test_the_progress_claims_no_work_on_a_lost_host(live: FakeSession) -> None:
+    live.fakes.ssh.machines["n1"].unreachable = True
+    live.fakes.kube.of("Node")["n1"]["status"]["conditions"][0]["status"] = "Unknown"
+    result = invoke_cli("n1", "--dead", "--yes")
+    assert result.exit_code == 0, result.output
+    assert "✓ Stop the kubelets" not in result.output
+    assert "✓ Reset hosts" not in result.output
+
+
 def seconds(text: str) -> int:
     return DrainFlags(timeout=text).to_drain().timeout
 
