@@ -8,6 +8,7 @@ from scaler.app import new_hosts
 from scaler.app.workers import add, failed_joins, remove
 from scaler.app.workers.candidates import excluded_after, next_spares, with_replacements
 from scaler.app.workers.scale import find_pool
+from scaler.engine import history
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
@@ -81,7 +82,7 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
     hosts = [named] if named else spares(session, removal.hosts[0], request.excluded)
     plan = replace_node.plan(_addition(session, hosts, removal.hosts[0], progress), removal)
     if not plan.joins:
-        return plan
+        return _with_untested_warning(session, plan, hosts[0].name)
     # The hosts before the chosen one have failed preflight.
     chosen = [host.name for host in hosts].index(plan.joins[0])
     plan = plan.model_copy(update={"candidates": next_spares(session, state, hosts[chosen + 1 :])})
@@ -96,6 +97,15 @@ def next_attempt(
     """Return the plan for ``request`` with a host that has not failed to join in ``rounds``."""
     excluded = excluded_after(session, [plan for plan, _ in rounds])
     return prepare(session, request._replace(excluded=excluded), progress=progress)
+
+
+def _with_untested_warning(session: Session, plan: Plan, name: str) -> Plan:
+    """Return ``plan`` with a warning if the run in which node ``name`` joined was allowed to skip its smoke tests."""
+    joins = [run.plan for run in history.runs(session.name) if run.plan and name in run.plan.hosts_of("smoke-tests")]
+    if not joins or not joins[-1].allow_untested:
+        return plan
+    warning = f"{name} joined with --allow-untested, so it may be untested; test it first: scaler verify {name}"
+    return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
 
 
 def _with_marks(session: Session, state: ClusterState, plan: Plan, request: WorkerReplacement) -> Plan:

@@ -202,6 +202,15 @@ def test_the_refusal_of_a_replacement_says_that_the_drain_needs_the_webhook(site
     assert site.run("replace-node", "n2", "n3", "--yes")[1]["error"]["hint"] == naming(OPTION, "drained only once")
 
 
+def test_a_repeated_replacement_says_that_the_new_node_is_untested(fleet: FakeReboots) -> None:
+    fleet.kube.add_pod("api", "w1", "ReplicaSet/api")
+    refuse(fleet.kube, "Pod", WEBHOOK)
+    assert change("replace-node", "w1", "w4", OPTION)[0] != 0
+    fleet.kube.refuse = lambda _: None
+    plan = change("replace-node", "w1", "w4", "--plan")[1]["plan"]
+    assert naming(OPTION, "scaler verify w4") in plan["warnings"]
+
+
 def test_the_replacement_of_the_last_usable_worker_leaves_a_node_for_pods(fleet: FakeReboots) -> None:
     for name in ("m1", "w2", "w3"):
         fleet.kube.of("Node")[name]["spec"]["unschedulable"] = True
