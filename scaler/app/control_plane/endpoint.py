@@ -94,8 +94,7 @@ def lost_owner(cluster: Cluster, lost: Sequence[Host]) -> str:
 
 def fenced_owner(cluster: Cluster) -> str:
     """Return the fenced host whose own address is the endpoint of the nodes; empty if there is none."""
-    in_use = {host.address for host in cluster.control_plane.values()}
-    lost = [fenced.host_at(name, at) for at, name in fenced.read(cluster).items() if at not in in_use]
+    lost = [fenced.host_at(name, address) for address, name in fenced.read_lost(cluster).items()]
     return lost_owner(cluster, lost)
 
 

@@ -6,7 +6,6 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, dns_spread, preflight
-from scaler.app.new_hosts import choose as choose  # noqa: PLC0414
 from scaler.app.workers.examination import Examination, examine
 from scaler.errors import PreflightError
 from scaler.gateways import kube
