@@ -88,19 +88,16 @@ import sys
 from pathlib import Path
 from typing import Any, Collection, Dict, List, Optional, Tuple
 
-import scaler_zstd
-from scaler_digests import KNOWN, digest_of
 from scaler_directories import empty, restore_owners, state_of
 from scaler_edits import Written, is_text
 from scaler_files import diff, differs, with_manual_edits
 from scaler_kernel import record_kernel, restore_kernel
-from scaler_module import Module, remove, run
+from scaler_module import Module
 from scaler_networks import remove_networks
 from scaler_operation import Operation
 from scaler_pods import end_pods, mounts_below, unmount
 from scaler_receipts import (
     check_claim,
-    kept_name,
     read_receipt,
     record_files,
     record_units,
@@ -109,7 +106,14 @@ from scaler_receipts import (
 )
 from scaler_rules import remove_chains
 from scaler_staging import Staging, remove_accounts
-from scaler_units import run_units, stop_units, systemctl, units_differ
+from scaler_units import run_units, stop_units, units_differ
+
+from scaler.host import zstd
+from scaler.host.change.files import remove
+from scaler.host.change.units import run_job
+from scaler.host.digests import KNOWN, digest_of
+from scaler.host.programs import run, systemctl
+from scaler.host.read.records import kept_name
 
 CACHE = Path("/var/cache/scaler")
 PYTHON = "/usr/bin/python3"
@@ -174,7 +178,7 @@ class Bundle(Staging):
             self.validate_in_check_mode(changed)
             self.module.exit_json(changed=bool(changed) or units_differ(self.units, self.running), **answer)
         if missing:
-            self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
+            self.module.exit_json(changed=False, zstd=bool(zstd.library()), **answer)
         self.operation.outlive()
         if not changed:
             self.remove_archives()
@@ -268,7 +272,7 @@ class Bundle(Staging):
         if not changed:
             self.remove_archives()
         if missing or not changed:
-            self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
+            self.module.exit_json(changed=False, zstd=bool(zstd.library()), **answer)
         self.operation.outlive()
         answer["payload_bytes"] = self.fill_cache(lacking, installed)
         for path in old:
@@ -328,7 +332,7 @@ class Bundle(Staging):
         systemctl("reset-failed", *units)
         for unit in receipt["units"]:
             if unit["active"]:
-                systemctl("start", unit["name"])
+                run_job("start", unit["name"])
         remove_accounts(receipt.get("users", []), receipt.get("groups", []))
         self.receipt.unlink()
         written.forget(sorted(files))

@@ -18,7 +18,9 @@ EXAMPLES = r"""
     unless: [containerd, --version]
 """
 
-from scaler_module import Module, run
+from scaler_module import Module
+
+from scaler.host.programs import run
 
 # The end of a failed program's output that is reported.
 LINES = 10

@@ -37,7 +37,7 @@ from pathlib import Path
 from typing import List
 
 from scaler_kernel import restore_kernel
-from scaler_module import Module, run
+from scaler_module import Module
 from scaler_networks import remove_networks
 from scaler_pods import (
     end_pods,
@@ -47,6 +47,8 @@ from scaler_pods import (
     unmount,
 )
 from scaler_rules import remove_chains
+
+from scaler.host.programs import run
 
 # kube-proxy removes its rules in any mode, if it is on the host at all.
 CLEANING = (["kube-proxy", "--cleanup"],)

@@ -6,8 +6,8 @@ import tarfile
 import zlib
 from typing import Dict, Iterator, NamedTuple, Optional
 
-import scaler_zstd
-from scaler_digests import BLOCK
+from scaler.host import zstd
+from scaler.host.digests import BLOCK
 
 PACKED_BLOCK = 1 << 16
 
@@ -32,7 +32,7 @@ def members_of(archive: Optional[str], directory: Optional[str]) -> Dict[str, Me
     return {
         name.partition(".")[0]: Member(path, offset, size, name.partition(".")[2])
         for name, path, offset, size in found
-        if not name.endswith(".zst") or scaler_zstd.library()
+        if not name.endswith(".zst") or zstd.library()
     }
 
 
@@ -44,7 +44,7 @@ def unpack(member: Member) -> Iterator[bytes]:
             yield from iter(lambda: source.read(BLOCK), b"")
             return
         if member.compression == "zst":
-            yield from scaler_zstd.decompress(source, member.size)
+            yield from zstd.decompress(source, member.size)
             return
         inflater = zlib.decompressobj(16 + zlib.MAX_WBITS)
         for at in range(0, member.size, PACKED_BLOCK):

@@ -1,37 +1,32 @@
 """Record what scaler wrote last on a host, find the files that were changed since, and keep copies of them."""
 
 import base64
-import json
-import os
 import re
-import tempfile
 from pathlib import Path
 from typing import Any, Dict, List, Optional
 
-from scaler_digests import BLOCK, digest_of
-from scaler_module import remove, run
+from scaler.host.change import written
+from scaler.host.change.files import write
+from scaler.host.digests import BLOCK, digest_of
+from scaler.host.programs import run
+from scaler.host.read.records import is_untouched, listed_files, written_entries
 
-# Files are renamed into place after their receipt was written, at most this much later.
-_RENAME_SECONDS = 10.0
 _CREDENTIAL = re.compile(rb"PRIVATE KEY|(?:key-data|token|secret): *\S|://[^/\s]+:[^/\s]+@")
 
 
 class Written:
     """The record of each file that a receipt in ``directory`` lists; several bundles may write the same file.
 
-    A record has the ``sha256`` of what scaler rendered last, empty if that is unknown, and its ``text`` unless it is a
-    secret or a binary. After scaler has updated the members in an edited file, ``merged`` is the digest of the result
-    and ``edited`` the text before that. Texts are in Base64.
+    ``scaler.host.change.written`` describes the records, and writes them.
     """
 
     def __init__(self, directory: Path) -> None:
-        # Not *.json: those are receipts.
-        self.path = directory / "written"
+        self.directory = str(directory)
         self.saved = directory / "saved"
-        stored = _load(self.path).get("files", {})
+        stored = written_entries(self.directory)
         self.files: Dict[str, Dict[str, Any]] = {
             name: stored.get(name) or _from_times(Path(name), written_at)
-            for name, written_at in _listed(directory).items()
+            for name, written_at in listed_files(self.directory).items()
         }
 
     def is_edited(self, name: str) -> bool:
@@ -115,7 +110,7 @@ class Written:
 
     def forget(self, names: List[str]) -> None:
         """Forget ``names``; one that another bundle wrote before is that bundle's again, as it was restored."""
-        listed = _listed(self.path.parent)
+        listed = listed_files(self.directory)
         for name in names:
             self.files.pop(name, None)
             if name in listed and Path(name).is_file():
@@ -124,10 +119,7 @@ class Written:
 
     def store(self) -> None:
         """Write the records if they have changed."""
-        if not self.files:
-            remove(self.path)
-        elif self.files != _load(self.path).get("files"):
-            _write(self.path, json.dumps({"version": 1, "files": self.files}, indent=1, sort_keys=True).encode())
+        written.store(self.files, self.directory)
 
 
 def is_plain(file: Dict[str, Any]) -> bool:
@@ -153,47 +145,15 @@ def _save(path: Path, directory: Path) -> Path:
     """Copy ``path`` into ``directory``, for root only; each version has a name of its own."""
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     copy = directory / f"{str(path).strip('/').replace('/', '_')[-200:]}.{str(digest_of(path))[:8]}"
-    _write(copy, path.read_bytes())
+    write(str(copy), path.read_bytes())
     return copy
 
 
-def _listed(directory: Path) -> Dict[str, float]:
-    """Return the files of all receipts, each with the time at which the last one that lists it was written."""
-    receipts = sorted((receipt.stat().st_mtime, receipt) for receipt in directory.glob("*.json"))
-    return {name: written_at for written_at, receipt in receipts for name in _load(receipt).get("files", ())}
-
-
 def _from_times(path: Path, written_at: float) -> Dict[str, Any]:
-    """Return the record of a file that an earlier version of scaler wrote, which kept none.
-
-    That version wrote the receipt with each change, so a file that is not newer is still scaler's. The change time
-    also shows an older file that was moved or copied there.
-    """
-    if not path.is_file():
-        return {"sha256": ""}
-    found = path.stat()
-    untouched = found.st_mtime <= written_at and found.st_ctime <= written_at + _RENAME_SECONDS
+    """Return the record of a file that an earlier version of scaler wrote, which kept none."""
+    untouched = path.is_file() and is_untouched(str(path), written_at)
     return {"sha256": digest_of(path) if untouched else ""}
 
 
 def _encoded(path: Path) -> str:
     return base64.b64encode(path.read_bytes()).decode()
-
-
-def _load(path: Path) -> Dict[str, Any]:
-    try:
-        return dict(json.loads(path.read_text(encoding="utf-8")))
-    except (OSError, ValueError, TypeError):
-        return {}
-
-
-def _write(path: Path, content: bytes) -> None:
-    descriptor, name = tempfile.mkstemp(dir=path.parent, prefix=".new.")
-    try:
-        with os.fdopen(descriptor, "wb") as out:
-            out.write(content)
-            out.flush()
-            os.fsync(out.fileno())
-        Path(name).replace(path)
-    finally:
-        remove(Path(name))

@@ -6,8 +6,9 @@ import stat
 from pathlib import Path
 from typing import Any, Callable, Dict, Tuple
 
-from scaler_digests import digest_of
 from scaler_edits import Written, is_plain
+
+from scaler.host.digests import digest_of
 
 
 def target_of(file: Dict[str, Any]) -> Path:

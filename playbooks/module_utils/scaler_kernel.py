@@ -7,7 +7,9 @@ import re
 from pathlib import Path
 from typing import Any, Dict, Iterable, List, Optional, Set
 
-from scaler_module import read, run
+from scaler_module import read
+
+from scaler.host.programs import run
 
 ROOT = Path("/")
 LOCALNET = "net/ipv4/conf/all/route_localnet"

@@ -7,7 +7,7 @@ import shutil
 from pathlib import Path
 from typing import Collection
 
-import scaler_module
+from scaler.host import programs
 
 # Links of Calico, flannel, Cilium, kube-proxy and NodeLocal DNSCache. The link of a pod is removed with the pod.
 LINKS = re.compile(
@@ -88,4 +88,4 @@ def _detach_programs(device: str) -> None:
 
 def run(*argv: str) -> str:
     """Run a program and return what it printed; one that is not there prints nothing."""
-    return scaler_module.run(argv, timeout=30).stdout
+    return programs.run(argv, timeout=30).stdout

@@ -9,8 +9,11 @@ import traceback
 from pathlib import Path
 from typing import NoReturn
 
-from scaler_module import TIMED_OUT, Module, limit_text, read, run, scaled
-from scaler_units import systemctl
+from scaler_module import Module, read
+
+from scaler.host.change.units import run_job
+from scaler.host.programs import TIMED_OUT, run
+from scaler.host.timeouts import limit_text, scaled
 
 SCOPE_SECONDS = 5.0
 
@@ -117,7 +120,7 @@ class Operation:
         """Stop the scope unit: in a container with cgroup v1, systemd is not notified that the cgroup is empty."""
         if self.unit:
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
-            systemctl("stop", "--no-block", self.unit)
+            run_job("stop --no-block", self.unit)
 
     def exit_with_result(self, text: str) -> NoReturn:
         """Print the result for Ansible, and exit; the result's file stays in case the connection is lost."""

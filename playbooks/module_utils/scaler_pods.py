@@ -12,7 +12,11 @@ from functools import partial
 from pathlib import Path
 from typing import Iterable, List, Set
 
-from scaler_module import read, remove, run, scaled
+from scaler_module import read
+
+from scaler.host.change.files import remove
+from scaler.host.programs import run
+from scaler.host.timeouts import scaled
 
 MOUNTS = Path("/proc/self/mountinfo")
 AT_ONCE = 8

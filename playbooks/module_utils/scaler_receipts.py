@@ -1,16 +1,17 @@
 """Record the files and units that a host had before a bundle, and restore the files."""
 
 import contextlib
-import hashlib
 import json
 import os
 import shutil
-import tempfile
 from pathlib import Path
 from typing import Any, Dict, List, Optional
 
-from scaler_module import Module, remove
+from scaler_module import Module
 from scaler_units import unit_states
+
+from scaler.host.change.files import copy, remove, write
+from scaler.host.read.records import kept_name
 
 
 def read_receipt(path: Path) -> Optional[Dict[str, Any]]:
@@ -43,7 +44,7 @@ def record_files(receipt: Dict[str, Any], changed: List[Dict[str, Any]], kept: P
         if os.path.lexists(dest):
             name = kept_name(file["dest"])
             kept.mkdir(parents=True, exist_ok=True, mode=0o700)
-            copy(dest, kept / name)
+            copy(str(dest), str(kept / name))
         receipt["files"][file["dest"]] = name
 
 
@@ -60,17 +61,8 @@ def record_units(receipt: Dict[str, Any], units: List[Dict[str, Any]]) -> None:
 def write_receipt(path: Path, receipt: Dict[str, Any]) -> None:
     """Replace the receipt at ``path`` atomically."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_suffix(".new")
-    with temporary.open("w") as out:
-        json.dump(receipt, out, indent=1)
-        out.flush()
-        os.fsync(out.fileno())
-    temporary.replace(path)
-
-
-def kept_name(dest: str) -> str:
-    """Return the name under which the file that was at ``dest`` before the bundle is kept."""
-    return hashlib.sha256(dest.encode()).hexdigest()
+    # The keys are not sorted: sysctls are restored in their order.
+    write(str(path), json.dumps(receipt, indent=1).encode(), mode=0o644)
 
 
 def restore_files(files: Dict[str, Optional[str]], kept: Path, directories: List[str]) -> None:
@@ -81,24 +73,9 @@ def restore_files(files: Dict[str, Optional[str]], kept: Path, directories: List
             remove(path)
         elif os.path.lexists(kept / before):
             path.parent.mkdir(parents=True, exist_ok=True)
-            copy(kept / before, path)
+            copy(str(kept / before), name)
     shutil.rmtree(kept, ignore_errors=True)
     for directory in reversed(directories):
         # Another program may have put files there since. Then the directory stays.
         with contextlib.suppress(OSError):
             Path(directory).rmdir()
-
-
-def copy(source: Path, target: Path) -> None:
-    """Copy a symlink as a symlink, and a file with its owner, mode and times."""
-    if source.is_symlink():
-        remove(target)
-        target.symlink_to(os.readlink(source))
-        return
-    descriptor, name = tempfile.mkstemp(dir=target.parent, prefix=f".{target.name[:200]}.")
-    os.close(descriptor)
-    shutil.copyfile(source, name)
-    found = source.stat()
-    os.chown(name, found.st_uid, found.st_gid)
-    shutil.copystat(source, name)
-    os.replace(name, target)

@@ -6,7 +6,7 @@ import re
 import shutil
 from typing import Collection, List, Set
 
-from scaler_module import run
+from scaler.host.programs import run
 
 # The kubelet's, kube-proxy's in each of its modes, and kube-router's. Chains of a Service, an endpoint or a pod end
 # with a hash in base32. An administrator's own chain may be called KUBE-SOMETHING too.

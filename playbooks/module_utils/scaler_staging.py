@@ -3,27 +3,31 @@
 import base64
 import contextlib
 import grp
-import hashlib
 import os
 import pwd
 import shutil
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, Callable, Dict, Iterable, Iterator, List, NoReturn, Set, Tuple
+from typing import Any, Callable, Dict, Iterable, List, NoReturn, Set, Tuple
 
 from scaler_archives import Member, members_of, unpack
-from scaler_digests import BLOCK
 from scaler_files import target_of
-from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
+from scaler_module import Module, read
+
+from scaler.host.change.files import (
+    FLUSH_BYTES,
+    FLUSH_BYTES_BESIDE_ETCD,
+    StagedFile,
+    blocks_of,
+    flush_directory,
+    remove,
+)
+from scaler.host.programs import NOT_FOUND, TIMED_OUT, run, runs_etcd
 
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
-# Unpacking, SHA-256 and writes run without Python's lock.
+# Unpacking, SHA-256 and writes run without Python's lock. Beside an etcd member there is only one thread.
 THREADS = 4
-# Binaries are flushed piece by piece: what else uses the disk waits behind all that is flushed at once. An etcd member
-# holds up the cluster's writes meanwhile, so beside one the pieces are smaller, and there is only one thread.
-FLUSH_BYTES = 4 << 20
-FLUSH_BYTES_BESIDE_ETCD = 1 << 20
 
 
 class Staging:
@@ -34,7 +38,7 @@ class Staging:
         self.cache = cache
         self.processes = processes
         self.owner_of = owner_of
-        self.staged: Dict[str, Path] = {}
+        self.staged: Dict[str, StagedFile] = {}
         # Digests of the binaries that are on this host already and need not be sent.
         self.local_digests: Set[str] = set()
         self.new_directories: List[str] = []
@@ -44,8 +48,8 @@ class Staging:
 
     def fail(self, message: str, **more: object) -> NoReturn:
         """Remove the staged files with their new directories and accounts, and fail with ``message``."""
-        for temporary in self.staged.values():
-            remove(temporary)
+        for staged in self.staged.values():
+            staged.discard()
         for directory in reversed(self.new_directories):
             with contextlib.suppress(OSError):
                 Path(directory).rmdir()
@@ -99,12 +103,11 @@ class Staging:
         try:
             for file in changed:
                 if "link" in file:
-                    self.stage_link(file)
+                    self.create_staged_file(file).make_symlink(file["link"])
                 elif "content" in file:
                     content = base64.b64decode(file["content"])
-                    self.check_digest(
-                        file, write_file(self.create_staged_file(file), file["mode"], self.owner_of(file), [content])
-                    )
+                    self.create_staged_file(file)
+                    self.check_digest(file, self.fill_staged_file(file, [content]))
             return self.stage_binaries([file for file in changed if file["dest"] not in self.staged], installed)
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
@@ -116,13 +119,15 @@ class Staging:
             lacking = [file["dest"] for file in files if file["sha256"] not in {*self.local_digests, *members}]
             if lacking:
                 self.fail(f"the archive lacks {', '.join(lacking)}")
-            threads, piece = (1, FLUSH_BYTES_BESIDE_ETCD) if runs_etcd(self.processes) else (THREADS, FLUSH_BYTES)
+            threads, piece = (1, FLUSH_BYTES_BESIDE_ETCD) if runs_etcd(str(self.processes)) else (THREADS, FLUSH_BYTES)
 
             def fill(file: Dict[str, Any]) -> str:
                 digest = file["sha256"]
-                local = digest in self.local_digests
-                blocks = blocks_of(installed.get(digest, self.cache / digest)) if local else unpack(members[digest])
-                return write_file(self.staged[file["dest"]], file["mode"], self.owner_of(file), blocks, piece)
+                if digest in self.local_digests:
+                    blocks = blocks_of(str(installed.get(digest, self.cache / digest)))
+                else:
+                    blocks = unpack(members[digest])
+                return self.fill_staged_file(file, blocks, piece)
 
             for file in files:
                 self.create_staged_file(file)
@@ -136,21 +141,16 @@ class Staging:
         finally:
             self.remove_archives()
 
-    def stage_link(self, file: Dict[str, Any]) -> None:
-        """Stage a symbolic link."""
-        dest = Path(file["dest"])
-        self.make_directories(dest.parent)
-        self.staged[file["dest"]] = dest.with_name(f".{dest.name}.{os.getpid()}")
-        self.staged[file["dest"]].symlink_to(file["link"])
-
-    def create_staged_file(self, file: Dict[str, Any]) -> Path:
+    def create_staged_file(self, file: Dict[str, Any]) -> StagedFile:
         """Create the empty file in which ``file`` is staged."""
         dest = target_of(file)
         self.make_directories(dest.parent)
-        descriptor, name = tempfile.mkstemp(dir=dest.parent, prefix=f".{dest.name}.")
-        os.close(descriptor)
-        self.staged[file["dest"]] = Path(name)
-        return Path(name)
+        self.staged[file["dest"]] = StagedFile(str(dest))
+        return self.staged[file["dest"]]
+
+    def fill_staged_file(self, file: Dict[str, Any], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:
+        """Write ``blocks`` with the mode and the owner of ``file``; return their SHA-256."""
+        return self.staged[file["dest"]].fill(blocks, mode=int(file["mode"], 8), owner=self.owner_of(file), piece=piece)
 
     def check_digest(self, file: Dict[str, Any], digest: str) -> None:
         """Fail unless the ``digest`` of the staged file is the expected SHA-256."""
@@ -161,7 +161,7 @@ class Staging:
         """Run each file's ``check`` command on the staged file."""
         for file in changed:
             if file.get("check"):
-                self.run_check(file, self.staged[file["dest"]])
+                self.run_check(file, Path(self.staged[file["dest"]].temporary))
 
     def validate_in_check_mode(self, changed: List[Dict[str, Any]]) -> None:
         """Run each file's ``check`` command on a temporary copy of the new content."""
@@ -213,20 +213,9 @@ class Staging:
         """Rename all staged files into place, and flush their directories."""
         for file in changed:
             remove_manifest_link(Path(file["dest"]))
-            self.staged.pop(file["dest"]).replace(target_of(file))
+            self.staged.pop(file["dest"]).rename()
         for directory in {target_of(file).parent for file in changed}:
-            descriptor = os.open(directory, os.O_RDONLY)
-            os.fsync(descriptor)
-            os.close(descriptor)
-
-
-def runs_etcd(processes: Path) -> bool:
-    """Return whether an etcd member runs on this host."""
-    for name in processes.glob("[0-9]*"):
-        with contextlib.suppress(OSError):
-            if read(name / "comm") == "etcd\n":
-                return True
-    return False
+            flush_directory(str(directory))
 
 
 def remove_accounts(users: List[str], groups: List[str]) -> None:
@@ -235,30 +224,6 @@ def remove_accounts(users: List[str], groups: List[str]) -> None:
         run(["userdel", name])
     for name in groups:
         run(["groupdel", name])
-
-
-def write_file(path: Path, mode: str, owner: Tuple[int, int], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:
-    """Write and flush ``blocks`` to ``path``, with ``mode`` and ``owner``; return their SHA-256."""
-    found, flushed = hashlib.sha256(), 0
-    with open(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb") as out:
-        for block in blocks:
-            found.update(block)
-            for start in range(0, len(block), piece):
-                out.write(block[start : start + piece])
-                if out.tell() - flushed >= piece:
-                    flushed = out.tell()
-                    os.fdatasync(out.fileno())
-        os.fchmod(out.fileno(), int(mode, 8))
-        os.fchown(out.fileno(), *owner)
-        out.flush()
-        os.fsync(out.fileno())
-    return found.hexdigest()
-
-
-def blocks_of(path: Path) -> Iterator[bytes]:
-    """Yield the blocks of a file."""
-    with path.open("rb") as source:
-        yield from iter(lambda: source.read(BLOCK), b"")
 
 
 def remove_manifest_link(unit: Path) -> None:

@@ -1,36 +1,11 @@
-"""Read the state of systemd units, and start, reload and stop them."""
+"""Decide which units of a bundle are started, reloaded and stopped, and in which order."""
 
-import time
-from subprocess import CompletedProcess
 from typing import Any, Callable, Dict, List, NoReturn, Set, Tuple
 
-from scaler_module import run
 from scaler_pods import remove_containers, remove_docker_containers
 
-STARTING = ("--property=Job", "--property=ActiveState", "--property=SubState")
-
-
-def systemctl(*argv: str) -> CompletedProcess:
-    """Run systemctl; the caller checks the result."""
-    return run(["systemctl", *argv])
-
-
-def start_unit(verb: str, name: str, seconds: float) -> str:
-    """Start, restart or reload a unit; return the reason for a failure, or an empty string.
-
-    Wait at most ``seconds``, unless that is 0. A unit that is still starting then has not failed.
-    """
-    done = systemctl(verb, *(["--no-block"] if seconds else []), name)
-    if done.returncode != 0:
-        return done.stderr.strip() or f"exit status {done.returncode}"
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        shown = dict(line.split("=", 1) for line in systemctl("show", *STARTING, name).stdout.splitlines())
-        # A unit without a job is active or has failed, though systemd may start it again by itself.
-        if shown.get("Job", "0") in {"", "0"}:
-            return "" if shown["ActiveState"] == "active" else f"it is {shown['ActiveState']} ({shown['SubState']})"
-        time.sleep(0.1)
-    return ""
+from scaler.host.change.units import begin_job, run_job
+from scaler.host.programs import run, systemctl
 
 
 def unit_states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
@@ -78,7 +53,8 @@ def run_units(
         reload = unit.get("reload") and f"/etc/systemd/system/{name}" not in changed
         verb = "start" if name not in restart else "reload" if active and reload else "restart"
         acted.append(name)
-        why = start_unit(verb, name, float(unit.get("start_seconds", 0)))
+        seconds = float(unit.get("start_seconds", 0))
+        why = begin_job(verb, name, seconds) if seconds else run_job(verb, name)
         if why and not unit.get("may_fail"):
             fail(f"{name} does not start: {why}", log=log_of(name))
     return acted
@@ -93,11 +69,11 @@ def stop_units(units: List[Dict[str, Any]], *, pods: bool) -> Set[str]:
     if pods:
         # Docker may require flanneld, and would stop with it.
         runtime = [name for name in names if name.startswith(("containerd", "docker", "flannel"))]
-        systemctl("stop", *[name for name in names if name not in runtime])
+        run_job("stop", *[name for name in names if name not in runtime])
         containers = remove_containers()
         if any(name.startswith("docker") for name in runtime):
             containers |= remove_docker_containers()
-    systemctl("stop", *names)
+    run_job("stop", *names)
     systemctl("disable", "--no-reload", *[unit["name"] for unit in units if not unit["enabled"]])
     return containers
 

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
 
 _SCRIPT = re.compile(r"(?m)^ExecStart=.*?(/\S+\.sh)\b")
-_DEFAULT_QUOTA = 2 << 30
+# etcd's default for quota-backend-bytes.
+QUOTA_BYTES = 2 << 30
 # A restored cluster writes at once: Leases, Nodes and Events.
 _MAX_FILL = 0.95
 
@@ -47,7 +48,7 @@ class InstalledMember(NamedTuple):
 
     @property
     def place(self) -> dict[str, str]:
-        """The argument of the functions in ``host/change/etcd/restore.py``."""
+        """The argument of the operations ``etcd.restore.*``."""
         return {"etcd": self.etcd, "user": self.user, "data": self.data, "wal": self.wal}
 
 
@@ -146,9 +147,9 @@ def _member(unit: collect.Unit) -> InstalledMember | None:
 
 def _quota(setting: str) -> int:
     try:
-        return int(setting, 0) or _DEFAULT_QUOTA
+        return int(setting, 0) or QUOTA_BYTES
     except ValueError:
-        return _DEFAULT_QUOTA
+        return QUOTA_BYTES
 
 
 def read_member(ssh: Ssh, host: Host, installed: InstalledComponents, settings: Settings) -> MemberFiles | None:
@@ -161,7 +162,7 @@ def read_member(ssh: Ssh, host: Host, installed: InstalledComponents, settings: 
     request = {"place": member.place, "content": response.data is None}
     failed = "etcd's data could not be read"
     # The size is not known yet, but the quota limits it.
-    timeout = seconds_for(max(member.quota, _DEFAULT_QUOTA), 300)
+    timeout = seconds_for(max(member.quota, QUOTA_BYTES), 300)
     files = host_script.read(ssh, host, "etcd.restore.read", request, MemberFiles, failed=failed, timeout=timeout)
     if response.data:
         files = files.model_copy(update={"data": response.data, "log": response.log})

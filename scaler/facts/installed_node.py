@@ -12,8 +12,6 @@ from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host, Settings
 
@@ -52,12 +50,6 @@ def read_sandboxes(ssh: Ssh, host: Host) -> tuple[Sandbox, ...]:
     """Return the sandboxes of the pods on ``host`` that have a network of their own."""
     failed = "the addresses of its pods cannot be read"
     return host_script.read(ssh, host, "node.rejoin.read_sandboxes", {}, _Sandboxes, failed=failed).sandboxes
-
-
-def terminate_sandboxes(ssh: Ssh, host: Host, sandboxes: Sequence[Sandbox]) -> None:
-    """Terminate ``sandboxes``; the kubelet starts their pods again, with new addresses."""
-    request = {"pods": {sandbox.pod_uid: sandbox.pid for sandbox in sandboxes}}
-    host_script.read(ssh, host, "node.rejoin.terminate_sandboxes", request, Value, failed="its pods cannot restart")
 
 
 def has_own_kubelet(ssh: Ssh, host: Host, settings: Settings) -> bool:

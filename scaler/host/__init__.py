@@ -1,6 +1,6 @@
-"""Scripts that run on a host with the host's Python: 3.6 and later, standard library only.
+"""The code that runs on hosts, with the host's Python: 3.6 and later, standard library only.
 
-``gateways.ssh.host_script`` sends a script together with the scripts that it imports, and calls one of its functions.
-The request is that function's keyword arguments, and the result is printed as JSON. Only ``renewal``, ``prepare``,
-``transfer.agent``, ``etcd.restore`` and ``etcd.fence`` change the host.
+An operation is a function, named like ``units.restart``: its keyword arguments are the request, and its result is JSON.
+``host_script.read`` finds the name in ``read/``, and ``host_script.change`` in ``change/``. Ansible's modules import
+the same code. Only imports of the form ``from scaler.host... import`` at the top of a module are sent along.
 """

@@ -1,6 +1,6 @@
 """The SHA-256 of files. Binaries have hundreds of megabytes, so a large file is read again only after a change.
 
-playbooks/module_utils links to this module, which also runs on hosts with Python 3.6 (standard library only).
+This also runs on the controller.
 """
 
 import contextlib
@@ -10,6 +10,8 @@ import os
 import time
 from pathlib import Path
 from typing import Any, Dict, Optional
+
+from scaler.host.change import files
 
 BLOCK = 1 << 20
 # On a host; it does not survive a reboot.
@@ -46,7 +48,5 @@ def _read(known: Path) -> Dict[str, Dict[str, Any]]:
 
 def _write(known: Path, digests: Dict[str, Dict[str, Any]]) -> None:
     """Write the digests; if that fails, the files are read again."""
-    new = known.with_name(f"{known.name}.{os.getpid()}")
     with contextlib.suppress(OSError):
-        new.write_text(json.dumps(digests), encoding="utf-8")
-        new.replace(known)
+        files.write(str(known), json.dumps(digests).encode())

@@ -14,7 +14,6 @@ from typing import Any, Dict, List
 
 from scaler.host.common import (
     CERTIFICATE,
-    Json,
     output,
     read_text,
     tls_context,
@@ -78,8 +77,3 @@ def close_and_read_chain(connection: Any, name: str, seconds: float) -> List[str
     return CERTIFICATE.findall(
         output("openssl", "s_client", "-showcerts", "-connect", server, "-servername", name, seconds=seconds)
     )
-
-
-def read_certificates(path: str) -> Json:
-    """Return the certificates of a file, without a key that the file may have."""
-    return {"certificates": CERTIFICATE.findall(read_text(path)), "time": time.time()}

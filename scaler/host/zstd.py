@@ -1,6 +1,6 @@
 """Zstandard by the system's libzstd, where there is one: it unpacks binaries in less than half the time of zlib.
 
-playbooks/module_utils links to this module, which also runs on hosts with Python 3.6 (standard library only).
+This also runs on the controller.
 A file is a series of frames, each after its length in four bytes.
 """
 
@@ -13,7 +13,7 @@ _LENGTH = 4
 
 
 @lru_cache(maxsize=1)
-def library() -> Any:  # noqa: ANN401 - that of ctypes, which a Python may lack
+def library() -> Any:
     """Return libzstd; None if it cannot be loaded."""
     try:
         import ctypes  # noqa: PLC0415

@@ -12,7 +12,7 @@ from scaler.errors import PreflightError
 from scaler.facts import running
 from scaler.gateways.etcd import PKI
 from scaler.gateways.kube import node_metadata
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import host_script, on_each
 from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.install.transfer import HostFile, from_store
@@ -329,7 +329,7 @@ class TemplateMasters(MasterInstaller):
 
     def end_test_start(self, ssh: Ssh, host: Host) -> None:
         """Stop the API server without waiting; if the stop fails, the playbook restarts the unit later."""
-        ssh.run(host, ["systemctl", "stop", "--no-block", etcd_servers.UNIT])
+        host_script.run_change(ssh, host, "units.terminate", {"unit": etcd_servers.UNIT, "wait": False})
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Do nothing: the playbook restarts a unit whose files it changes."""

@@ -16,10 +16,10 @@ from pydantic import Field
 
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible import payload
-from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.meter import Meter
 from scaler.gateways.ssh import host_script, on_each
+from scaler.host.digests import digest_of
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
 from scaler.model.summaries import host_list

@@ -20,12 +20,14 @@ from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
+from scaler.gateways.ssh import host_script
 from scaler.gateways.ssh.addresses import accept_ra_sysctls, node_ip6
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
 from scaler.install.transfer import HostFile, from_store
 from scaler.model import node_features, profiles, versions
+from scaler.model.base import Value
 from scaler.model.endpoints import first_ipv6
 from scaler.model.node_marks import Marks
 from scaler.model.run_state import RunState, T
@@ -288,23 +290,17 @@ class TemplateWorkers(WorkerInstaller):
         """Check the cache, and that the container runtime is installed."""
         if settings.runtime_source == "distribution" and ssh.run(host, ["containerd", "--version"]).status != 0:
             return False
-        return has_cached(ssh, host, {store.digest(binary) for binary in worker_binaries(settings)})
+        return has_cached(ssh, host, {file.digest for file in self.prefetch_files(store, settings)})
 
 
 _CERTIFICATE_SECONDS = 60
-_RESTART = """
-for i in $(seq %d); do
-  [ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] && break
-  sleep 0.1
-done
-[ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] || exit 3
-rm -f /var/lib/kubelet/bootstrap.kubeconfig
-[ -e /var/lib/kubelet/pki/kubelet-server-current.pem ] && echo serves
-# A kubelet that is still starting does not heed SIGTERM; it has nothing to lose yet.
-systemctl kill --signal=KILL kubelet.service
-exec systemctl restart kubelet.service
-"""
-_NO_CERTIFICATE = 3
+
+
+class _KubeletCertificates(Value):
+    """Which certificates a kubelet had before its restart."""
+
+    client: bool
+    serving: bool
 
 
 class NoCertificateError(ScalerError):
@@ -417,12 +413,15 @@ class TemplateNodes(NodeInstaller):
         """Restart the kubelet once it has its client certificate; client-go would notice that only after 10 s."""
 
         def restart() -> bool:
-            result = context.ssh.run(host, ["sh", "-c", _RESTART % scaled_int(10 * _CERTIFICATE_SECONDS)], timeout=90)
-            if result.status == _NO_CERTIFICATE:
+            failed = "the kubelet did not start with its certificate"
+            request = {"seconds": _CERTIFICATE_SECONDS}
+            result = host_script.must_change(
+                context.ssh, host, "node.kubelet.end_bootstrap", request, failed=failed, timeout=90
+            )
+            certificates = host_script.parse(host, result, _KubeletCertificates, failed=failed)
+            if not certificates.client:
                 raise NoCertificateError(f"it got no client certificate in {limit_text(_CERTIFICATE_SECONDS)}")
-            if result.status != 0:
-                raise StepError(f"the kubelet did not start with its certificate: {result.err.strip()}")
-            return "serves" in result.out
+            return certificates.serving
 
         # A host that is shutting down refuses the restart.
         seconds = context.cluster.settings.reconnect_seconds

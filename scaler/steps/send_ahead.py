@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.ansible.payload import SENT_AHEAD, wait_until_sent
 from scaler.gateways.parallel import catch_error
+from scaler.gateways.ssh import host_script
 from scaler.install.installer import node_installer
 from scaler.install.transfer import Transfer
 from scaler.model.run_state import RunState
@@ -91,8 +92,8 @@ def undo(context: StepContext, host: Host) -> None:
     """Delete what this run, or an earlier one, has sent to ``host``."""
     finish(context, [host])
     try:
-        result = context.ssh.run(host, ["rm", "-rf", SENT_AHEAD])
-        why = result.err.strip() if result.status else ""
+        result = host_script.run_change(context.ssh, host, "files.remove_directory", {"path": SENT_AHEAD})
+        why = host_script.cause(result) if result.status else ""
     except ScalerError as e:
         why = e.message
     if why:

@@ -13,8 +13,9 @@ import pytest
 from scaler.facts import snapshots
 from scaler.gateways.local.store import cache_dir
 from scaler.host.change.etcd import restore
-from scaler.host.read.etcd.database import raise_revision, summarize
-from scaler.host.read.etcd.log import commit_all, read_log
+from scaler.host.change.etcd.data_files import commit_all, raise_revision
+from scaler.host.read.etcd.database import summarize
+from scaler.host.read.etcd.log import read_log
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose
 from tests.fakes import etcd_files

@@ -85,8 +85,10 @@ class BalancerHosts:
         match argv:
             case ["cat", path] if path == KEEPALIVED_CONFIGURATION and host.name in self.vrrp:
                 return SshResult(0, self.vrrp[host.name].text(), "")
-            case ["ip", "address", verb, _, "dev", "lo", *_]:
-                (self.on_loopback.add if verb == "replace" else self.on_loopback.discard)(host.name)
+            case [_, "-", "vip.add_to_loopback"]:
+                self.on_loopback.add(host.name)
+            case [_, "-", "vip.delete_from_loopback"]:
+                self.on_loopback.discard(host.name)
             case [_, "-c", script, _, _] if "IP_ADD_MEMBERSHIP" in script:
                 result = [*self.adverts, *self._heard(host.name)]
             case [_, "-", "balancer_host.read"]:

@@ -160,10 +160,10 @@ class CertifiedCluster(FakeControlPlane):
 
     def _run_script(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
         script, _, function = argv[-1].partition(".")
-        if script not in {"certificates", "renewal"}:
+        if script not in {"certificates", "renewal"} and argv[-1] != "units.restart":
             return None
         request, records = request_of(stdin), str(self.place(host.name) / "records")
-        if script == "renewal":
+        if script != "certificates":
             self._did(f"{function} {host.name} {request.get('name', '')}".strip())
         with self._guard:
             if function == "read":

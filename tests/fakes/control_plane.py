@@ -17,6 +17,7 @@ import yaml
 
 from scaler.errors import UnreachableError
 from scaler.gateways.ssh import SshResult
+from scaler.host.change.api_server import PLACE
 from scaler.host.read import parity
 from scaler.install import credentials
 from scaler.model import profiles
@@ -24,14 +25,12 @@ from scaler.pki.names import names_in
 from scaler.plan.quorum import quorum
 from scaler.preflight.parity import planned
 from scaler.steps.cluster.pki import CREATE_PKI
-from scaler.steps.etcd import leader
-from scaler.steps.load_balancers.vip import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
 from tests.fakes import api_clients, context
 from tests.fakes.balancer_hosts import BalancerHosts
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.fakes.kubelets import FakeKubelets
 from tests.fakes.session import FakeSession, VerifiedStore, facts
-from tests.fakes.ssh import FakeMachine, request_of
+from tests.fakes.ssh import FakeMachine, request_of, returned
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -56,6 +55,12 @@ PORTS = {
 }
 _PKI = {"etcd_pki": "/etc/etcd/pki", "kube_apiserver_pki": "/etc/kubernetes/pki"}
 _ROLES = {"node-role.kubernetes.io/control-plane": "", "node-role.kubernetes.io/master": ""}
+_VIP_EVENTS = {
+    "vip.hold": "hold",
+    "vip.release": "let go",
+    "vip.start_forwarding": "send on",
+    "vip.stop_forwarding": "send nothing on",
+}
 _CACHE: dict[str, Path] = {}
 
 
@@ -574,41 +579,47 @@ class FakeControlPlane:
                 return SshResult(0, f"ETCD_SERVERS={machine.files[path]}\n", "")
             case ["cat", "/etc/machine-id"]:
                 return SshResult(0, f"machine-{host.name}\n", "")
-            case ["sh", "-c", script, "vip", *_]:
-                did = {HOLD: "hold", LET_GO: "let go", SEND_ON: "send on", SEND_NOTHING_ON: "send nothing on"}[script]
-                self._did(f"{did} {host.name}")
+            case [_, "-", operation] if operation in _VIP_EVENTS:
+                self._did(f"{_VIP_EVENTS[operation]} {host.name}")
                 return SshResult(self.no_handover, "", "no TEE target" if self.no_handover else "")
-            case [_, "-c", script, _] if script == leader.HOLD:
-                return SshResult(0, self.pause_ends, "")
+            case [_, "-", "api_server.pause"]:
+                return returned(late=self.pause_ends == "late")
             case ["sh", "-c", _, "hold", name, _]:
                 if name == "held":
                     self._did(f"freeze {host.name}")
                 return SshResult(self.no_pause, "", "")
-            case ["rm", "-f", path, _] if path.startswith(leader.PLACE):
+            case ["rm", "-f", path, _] if path.startswith(PLACE):
                 self._did(f"free {host.name}")
                 return SshResult(0, "", "")
-            case ["sh", "-c", script, "active", *units] if "is-enabled" in script:
-                return SshResult(0, "".join(f"{unit}\n" for unit in units if unit in machine.units), "")
-            case ["sh", "-c", script, "stop", *units] if "disable --now" in script:
-                stopped = [unit for unit in units if unit in machine.units]
-                for unit in stopped:
-                    self._stop(machine, unit)
-                self._inspect(machine)
-                return SshResult(0, "".join(f"{unit}\n" for unit in stopped), "")
-            case ["systemctl", "disable", "--now", unit] | ["systemctl", "stop", "--no-block", unit]:
-                self._stop(machine, unit)
-                self._inspect(machine)
-                return SshResult(0, "", "")
-            case ["sh", "-c", script, "start", unit] if "enable --now" in script:
-                why = self._start(machine, unit, changed=False)
-                self._inspect(machine)
-                return SshResult(1 if why else 0, "", why)
+            case [_, "-", "units.read_active"]:
+                return returned(units=[unit for unit in request_of(stdin)["units"] if unit in machine.units])
+            case [_, "-", "units.stop"]:
+                return self._stop_units(machine, request_of(stdin)["units"])
+            case [_, "-", "units.terminate"]:
+                return self._stop_units(machine, [request_of(stdin)["unit"]])
+            case [_, "-", "units.start"]:
+                return self._start_units(machine, request_of(stdin)["units"])
             case ["systemctl", "show", "--property=SubState", unit]:
                 return SshResult(0, "SubState=running\n" if unit in machine.units else "SubState=dead\n", "")
-            case ["sh", "-c", script] if "scaler-learner.conf" in script:
-                machine.unlimited = "TimeoutStartSec=0" in script
-                return SshResult(0, "", "")
+            case [_, "-", "etcd.start.set_unlimited"]:
+                machine.unlimited = request_of(stdin)["unlimited"]
+                return returned()
         return None
+
+    def _stop_units(self, machine: Machine, units: Sequence[str]) -> SshResult:
+        for unit in units:
+            if unit in machine.units:
+                self._stop(machine, unit)
+        self._inspect(machine)
+        return returned()
+
+    def _start_units(self, machine: Machine, units: Sequence[str]) -> SshResult:
+        for unit in units:
+            why = self._start(machine, unit, changed=False)
+            self._inspect(machine)
+            if why:
+                return SshResult(1, "", why)
+        return returned()
 
     def _shown(self, address: str, port: int) -> str:
         """Return the certificate that a server shows in its handshake: any of the authority's, for all it matters."""

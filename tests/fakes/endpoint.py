@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.ssh import SshResult
 from scaler.host.change import endpoint as script
+from scaler.host.read.endpoint import read_files
 from scaler.pki import bundles
 from scaler.pki.names import names_in
 from tests.fakes.certificates import CertifiedCluster, certificates_of
@@ -143,7 +144,7 @@ class MovingCluster(CertifiedCluster):
                     name: [str(place / f"{name}.kubeconfig")] for name in CLIENTS if name in self.services[host.name]
                 }
                 services = self._read_host(host.name, str(place / "records"))["services"]
-                result = script.read_files(paths, str(place / "records")) | {"services": services}
+                result = read_files(paths, str(place / "records")) | {"services": services}
             else:
                 result = getattr(script, function)(**request_of(stdin), records=str(place / "records"))
                 self.date_files()

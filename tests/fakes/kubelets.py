@@ -11,13 +11,14 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.x509.oid import NameOID
 
-from scaler.gateways.ssh import SshResult
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import new_key
+from tests.fakes.ssh import returned
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from scaler.gateways.ssh import SshResult
     from scaler.model.inventory import Host
     from tests.fakes.kube import FakeKube
     from tests.fakes.playbooks import FakePlaybooks
@@ -109,9 +110,9 @@ class FakeKubelets:
         deadline = self._kube.clock.monotonic() + 60
         while not self._certified[name].wait(0.001):
             if self._kube.clock.monotonic() > deadline:
-                return SshResult(3, "", "")
+                return returned(client=False, serving=False)
         self._kube.submit(f"csr-{name}-serving", **self.serving(name, self._addresses[name]))
-        return SshResult(0, "", "")
+        return returned(client=True, serving=False)
 
     def _report(self) -> None:
         now = self._kube.clock.now().strftime("%Y-%m-%dT%H:%M:%SZ")

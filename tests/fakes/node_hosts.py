@@ -72,13 +72,13 @@ class NodeHosts:
         sandboxes = self.sandboxes.setdefault(name, {})
         result: dict[str, Any] = {}
         match argv:
-            case ["sh", "-c", _, "stop", *units] if "kubelet.service" in units:
+            case [_, "-", "units.stop"] if "kubelet.service" in request_of(stdin)["units"]:
                 self.cidrs.pop(name, None)
                 return None
             case [_, "-", "node.rejoin.read"]:
                 if cidr := self.cidrs.get(name):
                     result = {"claim": {"node": name}, "configured": [cidr], "kubelet_unit": "kubelet.service"}
-            case [_, "-", "renewal.restart"] if request_of(stdin)["name"] == "kubelet":
+            case [_, "-", "units.restart"] if request_of(stdin)["name"] == "kubelet":
                 self.restarted.append(name)
                 self._kube.of("Node")[name]["status"]["conditions"][0]["status"] = "True"
                 result = {"error": ""}

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import UnreachableError
 from scaler.gateways.ssh import SshResult
-from scaler.maintenance.reboot.steps import hosts as reboot_steps
+from scaler.host.change import power
 from tests.fakes.control_plane import APISERVER, ETCD
-from tests.fakes.ssh import request_of
+from tests.fakes.ssh import request_of, returned
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -103,19 +103,20 @@ class FakeReboots:
         if name in self._down or name in self.off:
             raise UnreachableError(f"{name}: SSH does not answer: no answer")
         match argv:
-            case ["cat", reboot_steps.BOOT_ID]:
+            case ["cat", power.BOOT_ID]:
                 return SshResult(0, f"{self.boot_id(name)}\n", "")
             case [_, "-", "boot.current"]:
                 found = {"boot_id": self.boot_id(name), "machine_id": f"machine-{name}", "required": False}
                 found |= self.facts.get(name, {})
                 return SshResult(0, json.dumps(found | ({} if request_of(stdin)["ask"] else {"required": None})), "")
-            case ["sh", "-c", reboot_steps.RUN, _, _, _, _, command]:
+            case [_, "-", "power.run_command"]:
                 self.heard(f"run {name}")
-                self.commands.append((name, command))
-                return self.results.get(f"run {name}", SshResult(0, "", ""))
-            case ["sh", "-c", reboot_steps.REBOOT, _, boot_id]:
+                self.commands.append((name, request_of(stdin)["command"]))
+                result = self.results.get(f"run {name}", SshResult(0, "", ""))
+                return returned(status=result.status, output=result.out + result.err)
+            case [_, "-", "power.reboot"]:
                 self.heard(f"request {name}")
-                if boot_id == self.boot_id(name) and f"reboot {name}" not in self.results:
+                if request_of(stdin)["boot_id"] == self.boot_id(name) and f"reboot {name}" not in self.results:
                     self.reboot(name)
                     self.heard(f"reboot {name}")
                 return self.results.get(f"reboot {name}", SshResult(0, "", ""))

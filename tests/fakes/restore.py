@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import hashlib
 import json
 import shutil
@@ -13,15 +12,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
-from scaler.gateways.ssh import SshResult, host_files, large_files
+from scaler.gateways.ssh import SshResult, large_files
 from scaler.host.change.etcd import restore
 from scaler.host.read.etcd import database as etcd_database
+from scaler.host.read.etcd import directories
 from scaler.host.read.etcd import log as etcd_log
+from scaler.host.read.etcd.restore import read as read_member
 from scaler.model import edited_files
 from tests.fakes import etcd_files
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, KEEPALIVED, FakeControlPlane, Machine
 from tests.fakes.etcd import FakeEtcd, FakeMember, FakeMemberDoor
-from tests.fakes.ssh import request_of
+from tests.fakes.ssh import request_of, returned
 
 if TYPE_CHECKING:
     import pytest
@@ -63,7 +64,7 @@ class RestorableCluster(FakeControlPlane):
         self.fakes.playbooks.programs["master_install.yml"] = lambda *args: self._install_as("masters", *args)
         patched.setattr(restore, "_LOCK", str(directory / "restore.lock"))
         patched.setattr(restore, "_run", self._program)
-        patched.setattr(restore, "_program", lambda _, name: name if name in self.programs else "")
+        patched.setattr(directories, "find_program", lambda _, name: name if name in self.programs else "")
         patched.setattr(restore, "_isolated", self._isolated)
         patched.setattr(restore, "output", lambda name, *_, **__: self._did(name))
         self.replicate()
@@ -254,7 +255,7 @@ class RestorableCluster(FakeControlPlane):
 
     # Commands over SSH.
 
-    def _run(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:  # noqa: C901, PLR0911, PLR0912 - one case a command
+    def _run(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:  # noqa: C901, PLR0911 - one case a command
         name = host.name
         match argv:
             case [_, "-", function] if function.startswith(
@@ -269,12 +270,14 @@ class RestorableCluster(FakeControlPlane):
                 return SshResult(0, json.dumps({"claim": self.machines[name].claim}), "")
             case [_, "-", "credentials.read"]:
                 return SshResult(0, '{"files": {}}', "")
-            case ["sh", "-c", '[ ! -e "$0" ] || base64 "$0"', path]:
-                return SshResult(0, base64.b64encode(self._texts(name).get(path, "").encode()).decode(), "")
-            case ["sh", "-ec", host_files._REPLACE, _, path, old, *_]:
-                if hashlib.sha256(self._texts(name)[path].encode()).hexdigest() != old:
-                    return SshResult(1, "somebody else has just changed it", "")
-                self._replace(name, path, base64.b64decode(stdin).decode())
+            case [_, "-", "paths.read_text"]:
+                return returned(text=self._texts(name).get(request_of(stdin)["path"], ""))
+            case [_, "-", "configuration.replace"]:
+                request = request_of(stdin)
+                if hashlib.sha256(self._texts(name)[request["path"]].encode()).hexdigest() != request["old_sha256"]:
+                    return returned(error="somebody else has just changed it")
+                self._replace(name, request["path"], request["text"])
+                return returned()
             case ["cat", path] if path.startswith(str(self.data(name))):
                 return SshResult(0, Path(path).read_bytes().decode("latin-1"), "")
             case ["sh", "-ec", large_files.RECEIVE, path, sha256]:
@@ -282,10 +285,8 @@ class RestorableCluster(FakeControlPlane):
                 if hashlib.sha256(stdin.encode("latin-1")).hexdigest() != sha256:
                     return SshResult(large_files._WRONG_DIGEST, "", "")
                 Path(path).write_bytes(stdin.encode("latin-1"))
-            case ["sh", "-c", _, "start", first, *others] if others:
-                return [self._answer(host, [*argv[:4], unit], "") for unit in (first, *others)][-1]
-            case ["sh", "-c", _, "start" | "stop" as verb, unit] if unit == ETCD:
-                self._did(f"{verb} etcd {name}")
+            case [_, "-", "units.start" | "units.stop" as operation] if request_of(stdin)["units"] == [ETCD]:
+                self._did(f"{operation.removeprefix('units.')} etcd {name}")
                 return None
             case _:
                 return None
@@ -302,8 +303,9 @@ class RestorableCluster(FakeControlPlane):
                 m.host.address: [x[: -len(".service")] for x in (ETCD, APISERVER) if x in m.units] for m in machines
             }
             return {"running": {address: names for address, names in found.items() if names}}
-        if function != "etcd.restore.read":
-            self._did(f"{function} {name}")
+        if function == "etcd.restore.read":
+            return read_member(**request)
+        self._did(f"{function} {name}")
         if function == "etcd.fence.block":
             self.fences[name] = request["addresses"]
             return {}
@@ -319,7 +321,7 @@ class RestorableCluster(FakeControlPlane):
         if not (member and member.runs and etcd.own_status(member).leader):
             return {"has_leader": False}
         self.replicate()
-        files = restore.read({"data": str(self.data(name)), "wal": str(self.wal(name)), "etcd": ""})
+        files = read_member({"data": str(self.data(name)), "wal": str(self.wal(name)), "etcd": ""})
         return {"has_leader": True, "data": files.get("data"), "log": files.get("log")}
 
     def _texts(self, name: str) -> dict[str, str]:
@@ -367,6 +369,6 @@ def _unit(environment: str, command: str) -> str:
 
 
 def _writes(path: Path) -> etcd_files.Writes:
-    with etcd_database._opened(str(path)) as database:
+    with etcd_database.opened(str(path)) as database:
         values = [etcd_log.fields(database.read(at, size)) for _, at, size in database.items(b"key")]
     return [(each[1].decode(), each.get(5)) for each in values if each]

@@ -25,6 +25,11 @@ def request_of(stdin: str) -> dict[str, Any]:
     return dict(json.loads(literal[1:-1].encode().decode("unicode_escape")))
 
 
+def returned(**result: object) -> SshResult:
+    """Return the response of an operation that has ended with ``result``."""
+    return SshResult(0, json.dumps(result), "")
+
+
 @dataclass
 class FakeMachine:
     """One machine: the result of its probe, its files, and whether it answers."""
@@ -47,7 +52,7 @@ class FakeMachine:
     extended_start: int = 0
     proxy_mode: str = "iptables"
     proxy_scheduler: str = ""
-    restarted: Callable[[], SshResult] = lambda: SshResult(0, "", "")
+    restarted: Callable[[], SshResult] = lambda: returned(client=True, serving=False)
     # The pod CIDRs of its bridge, and the server in its kubelet's kubeconfig.
     bridge: list[str] = field(default_factory=list)
     kubelet_server: str = ""
@@ -70,9 +75,8 @@ class FakeMachine:
         """Stop units, unless it is ``stubborn``, which is then the error."""
         if self.stubborn:
             return SshResult(1, "", self.stubborn)
-        stopped = [unit for unit in units if unit in self.running]
-        self.running -= set(stopped)
-        return SshResult(0, "".join(f"{unit}\n" for unit in stopped), "")
+        self.running -= set(units)
+        return returned()
 
 
 class FakeSsh:
@@ -102,9 +106,10 @@ class FakeSsh:
         match list(argv):
             case ["true"]:
                 return SshResult(0, "", "")
-            case ["rm", "-rf", "/var/cache/scaler-sent" as path]:
-                machine.files.pop(f"{path}/payload.tar", None)
-                return SshResult(0, "", "")
+            case [_, "-", "files.remove_directory"]:
+                assert request_of(stdin)["path"] == "/var/cache/scaler-sent"
+                machine.files.pop("/var/cache/scaler-sent/payload.tar", None)
+                return returned()
             case ["cat", path]:
                 there = path in machine.files
                 return SshResult(
@@ -116,15 +121,15 @@ class FakeSsh:
                 return machine.listed(path)
             case ["sh", "-c", script, "sh", _] if "getenforce" in script:
                 return SshResult(1, "", "")
-            case ["sh", "-c", script, "active", *units] if "is-enabled" in script:
-                return SshResult(0, "".join(f"{unit}\n" for unit in units if unit in machine.running), "")
-            case ["sh", "-c", script, "stop", *units] if "disable --now" in script:
-                return machine.stop(units)
-            case ["sh", "-c", script, "start", *units] if "enable --now" in script:
-                machine.running |= set(units)
-                return SshResult(0, "", "")
-            case ["sh", "-c", _, "terminate", *pods]:
-                return SshResult(0, "".join(f"{each.partition(':')[2]}\n" for each in pods), "")
+            case [_, "-", "units.read_active"]:
+                return returned(units=[unit for unit in request_of(stdin)["units"] if unit in machine.running])
+            case [_, "-", "units.stop"]:
+                return machine.stop(request_of(stdin)["units"])
+            case [_, "-", "units.start"]:
+                machine.running |= set(request_of(stdin)["units"])
+                return returned()
+            case [_, "-", "node.pods.terminate"]:
+                return returned(ended=list(request_of(stdin)["signals"]))
             case ["containerd", "--version"] | ["find", *_]:
                 # No runtime, and no cache.
                 return SshResult(1, "", "")
@@ -140,9 +145,9 @@ class FakeSsh:
                 return SshResult(0, f"{machine.crashing[unit]}\n", "")
             case ["journalctl", *_]:
                 return SshResult(0, f"{machine.log}\n", "")
-            case ["sh", "-c", script] if "write_bytes" in script:
-                return SshResult(0, f"{machine.stored}\n", "")
-            case ["sh", "-c", script] if "systemctl restart kubelet" in script:
+            case [_, "-", "units.read_stored"]:
+                return returned(size_bytes=machine.stored)
+            case [_, "-", "node.kubelet.end_bootstrap"]:
                 return machine.restarted()
             case [_, "-", "etcd.start.read"]:
                 start = {"seconds": machine.extended_start or 90, "extended": bool(machine.extended_start)}

@@ -172,7 +172,7 @@ class UpgradingCluster(WholeCluster):
             "upgrade.previous.keep": self._keep,
             "upgrade.previous.restore": self._restore,
             "upgrade.previous.forget": self._forget,
-            "renewal.restart": self._restart_component,
+            "units.restart": self._restart_component,
         }
         if argv[-1] not in scripts or host.name not in self.software:
             return None

@@ -8,13 +8,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler import assets
+from scaler.gateways.host_sources import loader
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-
-REMOVE = "import scaler_rules; print(scaler_rules.remove_chains({'f00d'}))"
 
 
 class Namespace:
@@ -36,8 +34,8 @@ class Namespace:
         return [line for line in self.run(f"{program}-save").splitlines() if re.match(r"-A|:\S+ -", line)]
 
     def remove(self) -> str:
-        where = str(assets.PLAYBOOKS / "module_utils")
-        return self.run("env", f"PYTHONPATH={where}", "PYTHONDONTWRITEBYTECODE=1", HOST_PYTHON, "-c", REMOVE).strip()
+        program = loader("scaler_rules", 1) + "print(module.remove_chains({'f00d'}))"
+        return self.run(HOST_PYTHON, "-", stdin=program).strip()
 
 
 @pytest.fixture

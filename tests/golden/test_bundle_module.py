@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.gateways.ansible.payload import pack
-from scaler.gateways.local import zstd
 from scaler.gateways.local.places import CACHE_VARIABLE
+from scaler.host import zstd
 from tests.golden.modules import BOOT_ID, call
 
 if TYPE_CHECKING:
@@ -512,7 +512,7 @@ def test_a_host_that_cannot_load_libzstd_requests_gzip(
     tmp_path: Path, asked: Any, by_zstd: tuple[str, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     text, archive = by_zstd
-    monkeypatch.setattr("scaler_zstd.library", lambda: None)
+    monkeypatch.setattr("scaler.host.zstd.library", lambda: None)
     (tmp_path / "sent" / BOOT_ID).mkdir(parents=True)
     with tarfile.open(archive) as members:
         (member,) = members

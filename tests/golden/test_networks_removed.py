@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from scaler import assets
+from scaler.gateways.host_sources import loader
 from tests.golden.namespaces import Namespace, namespace
 from tests.golden.privileges import UNPRIVILEGED
 from tests.pythons import HOST_PYTHON
@@ -62,8 +62,7 @@ def test_only_what_networks_created_is_removed(namespace: Namespace, rules: str)
     namespace.run("sh", "-ec", SITES + rules)
     before = namespace.run("sh", "-c", SHOW)
     namespace.run("sh", "-ec", NETWORKS)
-    module = f"PYTHONPATH={assets.PLAYBOOKS / 'module_utils'}"
-    code = "import scaler_networks; scaler_networks.remove_networks(['10.244.0.0/16'])"
+    code = loader("scaler_networks", 1) + "module.remove_networks(['10.244.0.0/16'])"
     for _ in range(2):
-        namespace.run("env", module, "PYTHONDONTWRITEBYTECODE=1", HOST_PYTHON, "-c", code)
+        namespace.run(HOST_PYTHON, "-", stdin=code)
         assert namespace.run("sh", "-c", SHOW) == before

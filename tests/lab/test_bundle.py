@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler import assets
-from scaler.gateways.local import zstd
+from scaler.host import zstd
 from tests.lab.by_hand import play, recap
 
 if TYPE_CHECKING:

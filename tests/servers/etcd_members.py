@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.store import cache_dir
 from scaler.host.change.etcd import restore
-from scaler.host.read.etcd import live
+from scaler.host.read.etcd import directories, live
 from scaler.host.read.etcd.log import read_log
 from scaler.lab.components.store import architecture_here, fill
 from tests.fakes import etcd_files
@@ -43,7 +43,8 @@ class RealMembers(RestorableCluster):
     """Has a master for each of ``versions``; ``flags`` are further settings of all members."""
 
     def __init__(self, directory: Path, patched: pytest.MonkeyPatch, versions: Sequence[str]) -> None:
-        real = {name: getattr(restore, name) for name in ("_run", "_program", "_isolated")}
+        real = {name: getattr(restore, name) for name in ("_run", "_isolated")}
+        find_program = directories.find_program
         self.versions = {f"m{number}": version for number, version in enumerate(versions, 1)}
         self.bin_dirs = {name: programs_of(version) for name, version in self.versions.items()}
         self.flags: dict[str, object] = {}
@@ -51,6 +52,7 @@ class RealMembers(RestorableCluster):
         super().__init__(directory, patched, masters=len(versions), balancers=1, vip=True)
         for name, function in real.items():
             patched.setattr(restore, name, function)
+        patched.setattr(directories, "find_program", find_program)
         line = "ip link set lo up; ip address add 10.0.0.1/24 dev lo; echo ready; exec cat"
         argv = ["unshare", "--net", "sh", "-ec", line]
         self._network = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE)

@@ -131,10 +131,12 @@ def _write(
         program.must_be_reloadable(host)
         old = program.files[path]
         new = backend_lines.with_backends(old, clients.masters_by_name, wanted, aside)
-        if not only_validate:
-            new = _with_own_lines(clients, host, host_files.FileChange(path, old, new), wanted)
         change = host_files.FileChange(path, old, new)
-        host_files.replace(clients.ssh, host, change, check=program.check, then="" if only_validate else program.reload)
+        if only_validate:
+            host_files.validate(clients.ssh, host, change, program.check)
+            continue
+        change = change._replace(new=_with_own_lines(clients, host, change, wanted))
+        host_files.replace(clients.ssh, host, change, check=program.check, reload=["sh", "-ec", program.reload])
 
 
 def _with_own_lines(

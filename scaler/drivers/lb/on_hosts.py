@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Literal
 
 from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, ByConfiguration, host_of
-from scaler.errors import ScalerError, StepError
+from scaler.errors import ScalerError
 from scaler.gateways.inventory import fenced
-from scaler.gateways.ssh import haproxy, https, on_each
+from scaler.gateways.ssh import haproxy, host_script, https, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model import edited_files
 
@@ -132,9 +132,8 @@ class WithSocket(OnHosts):
                 haproxy.set_state(clients.ssh, host, self.socket, server.name, "ready")
             return
         # The file was right already, but the running process has other servers.
-        result = clients.ssh.run(host, ["systemctl", "reload", self.unit])
-        if result.status != 0:
-            raise StepError(f"{self.unit} cannot be reloaded: {result.err.strip()}")
+        failed = f"{self.unit} cannot be reloaded"
+        host_script.must_change(clients.ssh, host, "units.reload", {"unit": self.unit}, failed=failed)
 
     def _set_state(self, clients: BalancerClients, host: Host, master: Host, state: Literal["ready", "drain"]) -> None:
         # The server may have been renamed by hand.

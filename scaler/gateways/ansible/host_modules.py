@@ -18,25 +18,11 @@ from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
-from scaler import assets
+from scaler.gateways import host_sources
 from scaler.model.inventory import DEFAULT_PYTHON
 
 _DOCUMENTATION = re.compile(r'^DOCUMENTATION = r"""(.*?)"""', re.MULTILINE | re.DOTALL)
-_IMPORT = re.compile(r"^(?:from|import) (scaler_\w+)", re.MULTILINE)
-# Any Python reads this as far as the check of its version.
-_PROGRAM = """\
-import sys
-sys.path[:] = [path for path in sys.path if path]  # without the login's directory
-import json, types
-if sys.version_info < (3, 6):
-    sys.exit("%s is Python %d.%d, and scaler needs 3.6 or newer" % ((sys.executable,) + sys.version_info[:2]))
-sources, request = json.loads({data})
-for name, source in sources:
-    module = sys.modules[name] = types.ModuleType(name)
-    exec(compile(source, name + ".py", "exec"), module.__dict__)
-sys.modules["scaler_module"].TIMEOUT_FACTOR = request.get("timeout_factor", 1)
-module.main(sys.modules["scaler_module"].Module(request))
-"""
+_CALL = 'module.main(sys.modules["scaler_module"].Module(json.loads(REQUEST)))\n'
 # RHEL 8 always has the second one, and the first only with the package python3.
 _ANY_PYTHON = f'"$(command -v {DEFAULT_PYTHON} || command -v /usr/libexec/platform-python || echo python3)"'
 
@@ -44,7 +30,7 @@ _ANY_PYTHON = f'"$(command -v {DEFAULT_PYTHON} || command -v /usr/libexec/platfo
 @cache
 def options(module: str) -> dict[str, dict[str, Any]]:
     """Return the options in the documentation of ``module``."""
-    (documentation,) = _DOCUMENTATION.findall(_sources("library", module)[module])
+    (documentation,) = _DOCUMENTATION.findall(host_sources.sources(module)[module])
     return dict(yaml.safe_load(documentation)["options"])
 
 
@@ -58,17 +44,8 @@ def request(module: str, args: dict[str, Any], *, check_mode: bool = False, diff
 
 def program(module: str, called_with: dict[str, Any]) -> str:
     """Return one program, in ASCII, that runs ``module`` with the result of ``request``."""
-    return _PROGRAM.format(data=ascii(json.dumps([list(_sources("library", module).items()), called_with])))
-
-
-@cache
-def _sources(directory: str, module: str) -> dict[str, str]:
-    """Return the sources of ``module`` and of the module_utils that it needs, by name, each after its imports."""
-    source = (assets.PLAYBOOKS / directory / f"{module}.py").read_text(encoding="utf-8")
-    return {
-        **{name: text for each in _IMPORT.findall(source) for name, text in _sources("module_utils", each).items()},
-        module: source,
-    }
+    loader = host_sources.loader(module, called_with.get("timeout_factor", 1))
+    return f"REQUEST = {json.dumps(called_with)!a}\n{loader}{_CALL}"
 
 
 class HostModule(ActionBase):  # type: ignore[misc]

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError
-from scaler.gateways.local import zstd
 from scaler.gateways.local.places import cache_dir
+from scaler.host import zstd
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

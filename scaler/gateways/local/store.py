@@ -17,9 +17,9 @@ from urllib.parse import urlsplit
 
 from scaler.errors import InputError, IntegrityError, ScalerError
 from scaler.gateways.local import releases, text
-from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import replace, sha256, write_atomically
 from scaler.gateways.local.places import CACHE_VARIABLE, cache_dir
+from scaler.host.digests import digest_of
 from scaler.model.base import Detail
 
 if TYPE_CHECKING:

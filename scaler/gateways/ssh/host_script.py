@@ -1,4 +1,4 @@
-"""Run a function of a script in ``scaler/host`` on a host, with the host's own Python, and read its result.
+"""Run an operation of ``scaler/host`` on a host, with the host's own Python, and read its result.
 
 The command is ``python - MODULE.FUNCTION``. The request and the scripts are sent on standard input, since arguments are
 limited in size, visible to all users, and logged by sudo.
@@ -8,14 +8,12 @@ from __future__ import annotations
 
 import json
 import re
-from functools import cache
-from importlib.resources import files
 from typing import TYPE_CHECKING, TypeVar
 
 from pydantic import ValidationError
 
-from scaler.errors import PreflightError, ScalerError
-from scaler.gateways import pinning
+from scaler.errors import PreflightError, ScalerError, StepError
+from scaler.gateways import host_sources, pinning
 from scaler.gateways.timeouts import factor
 from scaler.model import systems
 from scaler.model.base import Value
@@ -30,54 +28,55 @@ if TYPE_CHECKING:
 T = TypeVar("T", bound=Value)
 # The exit status of a shell for a program that does not exist.
 _NOT_FOUND = 127
-_IMPORT = re.compile(r"^from scaler\.host\.([\w.]+) import ", re.MULTILINE)
-_LOADER = """\
-import sys
-sys.path[:] = [path for path in sys.path if path]  # without the login's directory
-import json, os, types
-for name, source in SOURCES:
-    module = sys.modules["scaler.host." + name] = types.ModuleType(name)
-    exec(compile(source, name + ".py", "exec"), module.__dict__)
-    module.TIMEOUT_FACTOR = FACTOR
-    getattr(module, "VERDICTS", {}).update(VERDICTS)
+_CALL = """\
+if "scaler.host.tls" in sys.modules:
+    sys.modules["scaler.host.tls"].VERDICTS.update(VERDICTS)
 result = getattr(module, sys.argv[1].rpartition(".")[2])(**json.loads(REQUEST))
-sys.stdout.write(json.dumps(result) + "\\n")
+sys.stdout.write(json.dumps({} if result is None else result) + "\\n")
 sys.stdout.flush()
 os._exit(0)  # without waiting for a thread that hangs
 """
 
 
-@cache
-def _sources(script: str) -> dict[str, str]:
-    """Return the text of ``script`` by name, after those of the scripts that it imports from."""
-    text = files("scaler").joinpath("host", script.replace(".", "/") + ".py").read_text(encoding="utf-8")
-    return {name: source for each in _IMPORT.findall(text) for name, source in _sources(each).items()} | {script: text}
+class Attempt(Value):
+    """The result of an operation that returns the ``error`` of a program; empty after a success."""
+
+    error: str = ""
 
 
-def _module_of(function: str) -> str:
-    """Return the module below ``scaler.host`` that has ``function``."""
-    script = function.rpartition(".")[0]
-    only_reads = files("scaler").joinpath("host", "read", script.replace(".", "/") + ".py").is_file()
-    return f"read.{script}" if only_reads else f"change.{script}"
-
-
-def _program(function: str, request: Mapping[str, object], verdicts: Mapping[str, str]) -> str:
-    sources = list(_sources(_module_of(function)).items())
-    values = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\nFACTOR = {factor()}"
-    return f"{values}\nVERDICTS = {verdicts!a}\n{_LOADER}"
+def _program(package: str, function: str, request: Mapping[str, object], verdicts: Mapping[str, str]) -> str:
+    module = function.rpartition(".")[0]
+    loader = host_sources.loader(f"scaler.host.{package}.{module}", factor())
+    return f"REQUEST = {json.dumps(request)!a}\nVERDICTS = {verdicts!a}\n{loader}{_CALL}"
 
 
 def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
-    """Call ``function``, like ``running.read``, with ``request`` as its keyword arguments; its result is the output."""
+    """Call a ``function`` of ``host/read``, like ``running.read``, with ``request`` as its keyword arguments."""
     argv = [host.connection.python, "-", function]
     return pinning.run_with_verdicts(
-        lambda verdicts: ssh.run(host, argv, stdin=_program(function, request, verdicts), timeout=timeout)
+        lambda verdicts: ssh.run(host, argv, stdin=_program("read", function, request, verdicts), timeout=timeout)
     )
 
 
+def run_change(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
+    """Call a ``function`` of ``host/change``, like ``units.stop``; the caller checks the result."""
+    argv = [host.connection.python, "-", function]
+    return ssh.run(host, argv, stdin=_program("change", function, request, {}), timeout=timeout)
+
+
+def must_change(
+    ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, failed: str, timeout: float = 60
+) -> SshResult:
+    """Like ``run_change``; raises StepError, which says ``failed`` and the cause."""
+    result = run_change(ssh, host, function, request, timeout=timeout)
+    if result.status != 0:
+        raise StepError(f"{failed}: {cause(result)}")
+    return result
+
+
 def start(ssh: StreamingSsh, host: Host, function: str, request: Mapping[str, object]) -> Stream:
-    """Like ``run``, for a function that goes on to read its standard input."""
-    program = _program(function, request, {}).encode()
+    """Like ``run_change``, for a function that goes on to read its standard input."""
+    program = _program("change", function, request, {}).encode()
     loader = f"import sys; exec(sys.stdin.buffer.read({len(program)}))"
     stream = ssh.open(host, [host.connection.python, "-c", loader, function])
     stream.write(program)
@@ -94,8 +93,26 @@ def read(
     failed: str,
     timeout: float = 60,
 ) -> T:
-    """Return the result of ``function`` as ``model``; raises ScalerError, which says ``failed`` and the cause."""
-    result = run(ssh, host, function, request, timeout=timeout)
+    """Call a ``function`` of ``host/read``, and ``parse`` its result."""
+    return parse(host, run(ssh, host, function, request, timeout=timeout), model, failed=failed)
+
+
+def change(
+    ssh: Ssh,
+    host: Host,
+    function: str,
+    request: Mapping[str, object],
+    model: type[T],
+    *,
+    failed: str,
+    timeout: float = 60,
+) -> T:
+    """Call a ``function`` of ``host/change``, and ``parse`` its result."""
+    return parse(host, run_change(ssh, host, function, request, timeout=timeout), model, failed=failed)
+
+
+def parse(host: Host, result: SshResult, model: type[T], *, failed: str) -> T:
+    """Return the result of an operation as ``model``; raises ScalerError, which says ``failed`` and the cause."""
     if result.status != 0:
         hint = "install the package python3 there, or set ansible_python_interpreter"
         raise ScalerError(f"{host.name}: {failed}: {cause(result)}", hint=hint if result.status == _NOT_FOUND else "")

@@ -1,1 +1,1 @@
-"""Operations that change a host."""
+"""Operations that change a host. Each may run twice: scaler repeats an operation whose response is lost."""

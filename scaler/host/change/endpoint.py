@@ -1,60 +1,17 @@
-"""Read the servers in the kubeconfigs of a host's components; edit files for a new endpoint, and revert the edits.
+"""Edit files for a new endpoint, and revert the edits.
 
 The record of an unfinished move has each edit, and the services that still need a restart.
 """
 
 import os
 import re
-from typing import Dict, List
+from typing import List
 
-from scaler.host.change.renewal import change_files, forget, store
+from scaler.host.change import files
+from scaler.host.change.renewal import change_files, forget
 from scaler.host.common import RECORDS, Json
-from scaler.host.read.api_clients import CLUSTERS, COMMENT, SECONDS, SERVER, Kubeconfigs
-from scaler.host.read.certificates import NETWORK, cni_files, follow_files, load, read_services
-from scaler.host.timeouts import scaled
-
-RECORD = "endpoint"
-# The kubeconfigs of an API server name webhooks.
-NO_CLIENTS = ("etcd", "kube-apiserver")
-
-
-def servers_in(text: str) -> List[Json]:
-    """Return the HTTPS servers of a kubeconfig; ``prefix`` and ``written`` are the text of each entry."""
-    text = COMMENT.sub("", text)
-    return [
-        {
-            "prefix": text[found.start() : found.start(2)],
-            "written": text[found.start(2) : found.end()],
-            "host": found.group(2).strip("[]").lower(),
-            "port": int((found.group(3) or ":443")[1:]),
-        }
-        for found in (SERVER.finditer(text) if CLUSTERS.search(text) else ())
-        # A URL with a login or a path belongs to a proxy.
-        if found.group(1) != "http://" and "@" not in found.group(0) and not re.match(r"/\w", text[found.end() :])
-    ]
-
-
-def read_files(paths: Dict[str, List[str]], records: str) -> Json:
-    """Return the kubeconfigs by real path, starting at the ``paths`` of each service, and the state of the record."""
-    files: Json = {}
-    resolver = Kubeconfigs()
-    for service in sorted(set(paths).difference(NO_CLIENTS)):
-        for _, real, text in follow_files(paths[service]):
-            servers = servers_in(text)
-            for server in servers:
-                resolver.resolve(server["host"])
-            if servers:
-                files.setdefault(real, {"servers": servers, "used_by": []})["used_by"] += [service] if service else []
-    for lookup in resolver.lookups:
-        lookup.join(scaled(SECONDS))
-    record = load(os.path.join(records, RECORD))
-    state = {"unfinished": bool(record), "pending": record.get("pending", [])}
-    return dict(state, files=files, resolved=dict(resolver.addresses))
-
-
-def read() -> Json:
-    services, paths, _ = read_services(None)
-    return dict(read_files(dict(paths, **{"": cni_files([NETWORK])}), RECORDS), services=services)
+from scaler.host.read.endpoint import RECORD
+from scaler.host.read.records import load
 
 
 def replace_texts(record: Json, records: str, edits: List[Json]) -> None:
@@ -94,6 +51,6 @@ def clear(key: str, records: str = RECORDS) -> Json:
 def save(record: Json, records: str) -> Json:
     """Store the record, or delete it if it is empty."""
     if record.get("changes") or record.get("pending"):
-        store(os.path.join(records, RECORD), record)
+        files.write_record(os.path.join(records, RECORD), record)
         return {}
     return forget(None, records, RECORD)

@@ -8,7 +8,7 @@ import subprocess
 from itertools import chain
 from typing import Iterator, List
 
-from scaler.host.change.renewal import write
+from scaler.host.change import files
 from scaler.host.common import SYSTEM_PATH, Json, read_bytes
 from scaler.host.read.boot import swap_units, zram_settings
 from scaler.host.read.system import state
@@ -50,7 +50,7 @@ def turn_swap_off() -> Iterator[Json]:
     yield run(["swapoff", "--all"])
     fstab, count = SWAP_LINE.subn(b"# disabled by scaler: ", read_bytes(FSTAB))
     if count:
-        write(os.path.realpath(FSTAB), fstab)
+        files.write(os.path.realpath(FSTAB), fstab)
     yield from (run(["systemctl", "disable", unit]) for unit in swap_units())
     # systemd also finds swap partitions that fstab does not name.
     yield run(["systemctl", "mask", "swap.target", *(["dev-zram0.swap"] if zram_settings() else [])])

@@ -1,78 +1,18 @@
-"""Replace certificates in a host's files, restore the previous ones, and restart services.
+"""Replace certificates in a host's files, and restore the previous ones.
 
 Keys stay as they are, so each file changes alone, by one rename. The record of a renewal has only certificates.
 """
 
-import base64
 import contextlib
-import glob
 import hashlib
-import json
 import os
-import shutil
-import signal
-import subprocess
-import tempfile
-import time
 from functools import partial
 from typing import Callable, Dict, List, Optional
 
-from scaler.host.common import LISTEN, RECORDS, Json, Process, digest, output, read_bytes, sockets
-from scaler.host.read.certificates import RENEWAL, fingerprint, load, rewrite, text_of
-from scaler.host.timeouts import scaled
-
-# Earlier releases recorded no digests. They renamed a file into place at most this long after writing its receipt, so a
-# later change is an edit. The playbooks use the same limit.
-RENAME_SECONDS = 10.0
-GRACE_SECONDS = 5.0
-
-
-def write(path: str, content: bytes, *, keep_time: bool = False) -> None:
-    """Replace or create a file atomically; an existing one keeps its owner, mode and extended attributes."""
-    directory = os.path.dirname(path)
-    descriptor, temporary = tempfile.mkstemp(dir=directory, prefix=".scaler-")
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(content)
-            file.flush()
-            if os.path.exists(path):
-                with contextlib.suppress(PermissionError):
-                    os.fchown(descriptor, os.stat(path).st_uid, os.stat(path).st_gid)
-                shutil.copystat(path, temporary)
-            if not keep_time:
-                os.utime(temporary)
-            os.fsync(descriptor)
-        os.replace(temporary, path)
-    finally:
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(temporary)
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
-def store(path: str, value: Json, *, keep_time: bool = False) -> None:
-    os.makedirs(os.path.dirname(path), exist_ok=True)
-    write(path, json.dumps(value, indent=1, sort_keys=True).encode(), keep_time=keep_time)
-
-
-def receipts(records: str) -> List[str]:
-    return sorted(glob.glob(glob.escape(records) + "/*.json"), key=os.path.getmtime)
-
-
-def unedited_names(path: str, records: str) -> List[str]:
-    """Return the names under which scaler has installed the file ``path``, unless it was edited since."""
-    written, status = load(os.path.join(records, "written")).get("files", {}), os.stat(path)
-    listed = {name: os.path.getmtime(each) for each in receipts(records) for name in load(each).get("files", ())}
-
-    def is_unedited(name: str) -> bool:
-        if name in written:
-            return bool(written[name]["sha256"] == digest(path))
-        return status.st_mtime <= listed[name] and status.st_ctime <= listed[name] + RENAME_SECONDS
-
-    return [name for name in listed if os.path.realpath(name) == path and is_unedited(name)]
+from scaler.host.change import files, written
+from scaler.host.common import RECORDS, Json, digest
+from scaler.host.read.certificates import RENEWAL, fingerprint, rewrite, text_of
+from scaler.host.read.records import load, receipts, unedited_names
 
 
 def update_records(record: Json, records: str) -> None:
@@ -80,22 +20,21 @@ def update_records(record: Json, records: str) -> None:
 
     Otherwise later playbooks would treat the files as edited by hand, and a renewed CA as another cluster's.
     """
-    path = os.path.join(records, "written")
-    written = load(path).get("files", {})
-    for name, digests in record["own"].items():
-        if digest(name) in digests:
-            entry = written.setdefault(name, {})
-            entry["sha256"] = digest(name)
-            if "text" in entry:
-                entry["text"] = base64.b64encode(read_bytes(name)).decode()
-            for each in receipts(records):
-                receipt = load(each)
-                if receipt.get("claim", {}).get("ca") in set(digests) - {entry["sha256"]}:
-                    receipt["claim"]["ca"] = entry["sha256"]
-                    # Keep the receipt's modification time: files that are newer than their receipt count as edited.
-                    store(each, receipt, keep_time=True)
-    if record["own"]:
-        store(path, {"version": 1, "files": written})
+    unedited = [name for name, digests in record["own"].items() if digest(name) in digests]
+    for name in unedited:
+        _update_claims(record["own"][name], digest(name), records)
+    if unedited:
+        written.record_contents(unedited, records)
+
+
+def _update_claims(previous: List[str], current: str, records: str) -> None:
+    """Give each receipt whose CA has one of the ``previous`` digests the ``current`` one."""
+    for path in receipts(records):
+        receipt = load(path)
+        if receipt.get("claim", {}).get("ca") in set(previous) - {current}:
+            receipt["claim"]["ca"] = current
+            # Keep the receipt's modification time: files that are newer than their receipt count as edited.
+            files.write_record(path, receipt, keep_time=True)
 
 
 def format_like(block: str, pem: str) -> str:
@@ -119,9 +58,9 @@ def change_files(record: Json, record_path: str, paths: List[str], change: Calla
             contents[path] = new.encode("latin-1")
             for name in unedited_names(path, records):
                 record["own"].setdefault(name, []).extend([digest(path), hashlib.sha256(contents[path]).hexdigest()])
-    store(record_path, record)
+    files.write_record(record_path, record)
     for path, content in contents.items():
-        write(path, content)
+        files.write(path, content)
     update_records(record, records)
 
 
@@ -170,30 +109,9 @@ def forget(runs: Optional[List[str]] = None, records: str = RECORDS, name: str =
     record = load(path)
     others = [each for each in record.get("changes", ()) if runs is not None and each["run"] not in runs]
     if others:
-        store(path, dict(record, changes=others))
+        files.write_record(path, dict(record, changes=others))
     elif record:
         os.unlink(path)
         with contextlib.suppress(OSError):
             os.rmdir(records)
     return {}
-
-
-def restart(name: str, unit: str) -> Json:
-    """Restart a unit, and return systemctl's ``error``; kill an old process that is slow to exit, except etcd.
-
-    An API server closes its port, and then waits a minute for watches. A kubelet that is starting ignores SIGTERM.
-    """
-    old = Process(output("systemctl", "show", "--property=MainPID", unit).strip().rpartition("=")[2] or "0")
-    output("systemctl", "reset-failed", unit)
-    job = subprocess.Popen(["systemctl", "restart", unit], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE)
-    deadline = time.monotonic() + scaled(GRACE_SECONDS)
-    while name != "etcd" and job.poll() is None and old.read("cmdline"):
-        if name == "kube-apiserver" and {each.name for each in sockets(LISTEN)} & set(old.open_files()):
-            deadline = time.monotonic() + scaled(GRACE_SECONDS)
-        if time.monotonic() > deadline:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(int(old.pid), signal.SIGKILL)
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            job.wait(0.2)
-    errors = job.communicate()[1].decode(errors="replace").strip()
-    return {"error": (errors or "systemctl has failed") if job.returncode else ""}

@@ -1,7 +1,6 @@
 """Read the versions of a host's system and load balancers, and the settings of its firewall and network services."""
 
 import glob
-import json
 import os
 import platform
 import re
@@ -14,6 +13,7 @@ from scaler.host.common import (
     output,
     read_text,
 )
+from scaler.host.read.records import written_entries
 
 FIREWALLD = ("/etc/firewalld", "/usr/lib/firewalld")
 
@@ -119,7 +119,7 @@ def networkd_deletes_routes() -> bool:
 
 def may_be_edited(paths: Iterable[str]) -> bool:
     """Return whether any of ``paths`` may have changed since scaler wrote it; scaler_bundle does the exact check."""
-    records = json.loads(read_text(RECORDS + "/written") or "{}").get("files", {})
+    records = written_entries(RECORDS)
     written_at = max([os.stat(path).st_mtime for path in glob.glob(RECORDS + "/*.json")] or [0])
     for path in filter(os.path.isfile, paths):
         if digest(path) != records[path]["sha256"] if path in records else os.stat(path).st_mtime > written_at:

@@ -12,9 +12,9 @@ from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.kube import resources
-from scaler.gateways.ssh import https
+from scaler.gateways.ssh import host_script, https
 from scaler.steps import send_ahead
-from scaler.steps.base import FixedDescription, failures_on, must_run, without
+from scaler.steps.base import FixedDescription, failures_on, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_members
@@ -64,13 +64,8 @@ class ApiserverValidated(FixedDescription):
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop it with SIGTERM, so that it removes its address from the Service ``kubernetes`` itself."""
-        must_run(
-            context,
-            host,
-            ["systemctl", "disable", "--now", APISERVER],
-            failed=f"{host.name}: its API server does not stop",
-            timeout=120,
-        )
+        failed = f"{host.name}: its API server does not stop"
+        host_script.must_change(context.ssh, host, "units.stop", {"units": [APISERVER]}, failed=failed, timeout=120)
         if _becomes_node(context, host):
             send_ahead.undo(context, host)
 

@@ -8,8 +8,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import nodes, pods
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
 from scaler.steps import units
-from scaler.steps.base import must_run
 from scaler.steps.workers import stop_kubelets
 
 if TYPE_CHECKING:
@@ -18,25 +19,11 @@ if TYPE_CHECKING:
     from scaler.model.pods import Pod
     from scaler.steps.base import StepContext
 
-# Takes SIGNAL:UID of pods. Signals their processes, found by the name of their cgroup, and prints the UID of each pod
-# that has none left and whose volumes are unmounted. As by the kubelet, SIGTERM goes only to main processes.
-_TERMINATE = r"""
-for each in "$@"; do
-  signal=${each%%:*} uid=${each#*:} left=
-  pod="pod$(echo "$uid" | tr - .)"
-  for pid in $(grep -ls "$pod" /proc/[0-9]*/cgroup | cut -d / -f 3); do
-    grep -qs '^State:.[^Z]' "/proc/$pid/status" || continue
-    parent=$(sed -n 's/^PPid:.//p' "/proc/$pid/status")
-    if [ "$signal" = KILL ] || ! grep -qs "$pod" "/proc/$parent/cgroup"; then kill "-$signal" "$pid"; fi
-    left=yes
-  done
-  [ -z "$left" ] || continue
-  cut -d ' ' -f 2 /proc/mounts | grep "/pods/$uid/" | sort -r | while read -r path; do
-    sync --file-system "$path"; umount "$path"
-  done
-  grep -q "/pods/$uid/" /proc/mounts || echo "$uid"
-done
-"""
+
+class _Terminated(Value):
+    """The UIDs of the pods that have no processes and no mounted volumes any more."""
+
+    ended: tuple[str, ...]
 
 
 class BrokenNode:
@@ -57,9 +44,12 @@ class BrokenNode:
             # A kubelet that cannot reach the API would start the containers again.
             units.stop(context, host, *stop_kubelets.units_of(context, host))
             self._stopped = True
-        words = [f"{self._next_signal(pod)}:{pod.metadata.uid}" for pod in evicted]
-        argv = ["sh", "-c", _TERMINATE, "terminate", *words]
-        ended = must_run(context, host, argv, failed="its pods cannot be terminated", timeout=120).split()
+        signals = {pod.metadata.uid: self._next_signal(pod) for pod in evicted}
+        failed = "its pods cannot be terminated"
+        result = host_script.must_change(
+            context.ssh, host, "node.pods.terminate", {"signals": signals}, failed=failed, timeout=120
+        )
+        ended = host_script.parse(host, result, _Terminated, failed=failed).ended
         pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in ended])
 
     def undo(self) -> None:
@@ -80,4 +70,4 @@ class BrokenNode:
         if uid not in self._deadlines:
             self._deadlines[uid] = now + pod.spec.grace_seconds
             return "TERM"
-        return "KILL" if now >= self._deadlines[uid] else "0"
+        return "KILL" if now >= self._deadlines[uid] else ""

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 def block(ssh: Ssh, host: Host, addresses: Iterable[str]) -> None:
     """Let etcd and the API server on ``host`` accept no connection from exactly ``addresses``."""
     failed = "the rules against the fenced hosts cannot be set"
-    host_script.read(ssh, host, "etcd.fence.block", {"addresses": sorted(addresses)}, Value, failed=failed)
+    host_script.change(ssh, host, "etcd.fence.block", {"addresses": sorted(addresses)}, Value, failed=failed)
 
 
 class UpdateFence(FixedDescription):

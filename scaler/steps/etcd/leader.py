@@ -13,15 +13,16 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import Threads
-from scaler.gateways.ssh import on_each
-from scaler.gateways.timeouts import limit_text, scaled, scaled_int
+from scaler.gateways.ssh import api_pause, host_script, on_each
+from scaler.gateways.timeouts import limit_text
+from scaler.model.base import Value
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.etcd.health import converge, peer_url
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
-    from scaler.gateways.ssh import SshResult
+    from scaler.gateways.ssh import Ssh, SshResult
     from scaler.model.etcd import EtcdState, Member
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
@@ -29,54 +30,11 @@ if TYPE_CHECKING:
 
 # No API server is paused for longer, even if scaler is killed or loses the connection.
 PAUSE_SECONDS = 0.4
-WAIT_SECONDS = 10.0
 MOVE_SECONDS = 30.0
-PLACE = "/run/scaler-hold"
-# The script starts first and then waits, so that all API servers are paused at almost the same time. If the script is
-# killed, its child process resumes the API server.
-HOLD = f"""
-import os, shutil, signal, subprocess, sys, time
-place, seconds, timeout = "{PLACE}", {PAUSE_SECONDS}, float(sys.argv[1])
-def exists(name):
-    return os.path.exists(os.path.join(place, name))
-def mark(name):
-    open(os.path.join(place, name), "w").close()
-def until(condition, seconds):
-    end = time.monotonic() + seconds
-    while not condition() and time.monotonic() < end:
-        time.sleep(0.005)
-    return condition()
-for each in (signal.SIGHUP, signal.SIGTERM, signal.SIGINT):
-    signal.signal(each, signal.SIG_IGN)
-show = ["systemctl", "show", "--property=MainPID", "kube-apiserver.service"]
-pid = int(subprocess.run(show, stdout=subprocess.PIPE, check=True).stdout.split(b"=")[-1] or 0)
-shutil.rmtree(place, ignore_errors=True)
-os.mkdir(place, 0o700)
-mark("ready")
-until(lambda: exists("hold") or not exists("ready"), timeout)
-if exists("hold"):
-    if pid and os.fork() == 0:
-        os.setsid()
-        for open_file in (0, 1, 2):
-            os.close(open_file)
-        time.sleep(seconds + 0.1)
-        os.kill(pid, signal.SIGCONT)
-        os._exit(0)
-    try:
-        if pid:
-            os.kill(pid, signal.SIGSTOP)
-        mark("held")
-        print("freed" if until(lambda: not exists("hold"), seconds) else "late")
-    finally:
-        if pid:
-            os.kill(pid, signal.SIGCONT)
-shutil.rmtree(place, ignore_errors=True)
-"""
-AWAIT = f"""
-end=$(( $(date +%s) + $2 ))
-until [ -e {PLACE}/$1 ]; do [ "$(date +%s)" -lt $end ] || exit 1; sleep 0.01; done
-"""
-HOLD_NOW = f": > {PLACE}/hold && {AWAIT}"
+
+
+class _Pause(Value):
+    late: bool
 
 
 @contextmanager
@@ -85,39 +43,44 @@ def pause_api_servers(context: StepContext, hosts: Sequence[Host]) -> Iterator[N
     with Threads(len(hosts) or 1) as pool:
         holding = {host.name: pool.submit(_pause, context, host) for host in hosts}
         try:
-            failures = _run_on_all(context, hosts, AWAIT, "ready") or _run_on_all(context, hosts, HOLD_NOW, "held")
+            failures = _run_on_all(context, hosts, api_pause.wait_until_ready)
+            if not failures:
+                failures = _run_on_all(context, hosts, api_pause.begin)
             if failures:
                 context.warn(f"writes may fail while etcd's leader changes: {failures}")
             yield
         finally:
-            on_each(hosts, lambda host: context.ssh.run(host, ["rm", "-f", f"{PLACE}/hold", f"{PLACE}/ready"]))
-        late = [name for name, future in holding.items() if future.result() == "late"]
+            on_each(hosts, lambda host: api_pause.end(context.ssh, host))
+        late = [name for name, future in holding.items() if future.result()]
     if late:
         context.warn(
             f"writes may have failed: etcd's leader changed after the pause of {PAUSE_SECONDS:g} s on {', '.join(late)}"
         )
 
 
-def _pause(context: StepContext, host: Host) -> str:
+def _pause(context: StepContext, host: Host) -> bool:
+    """Run the operation that pauses the API server; return whether the pause ran out before scaler ended it."""
+    request = {"seconds": PAUSE_SECONDS, "wait_seconds": api_pause.WAIT_SECONDS}
+    timeout = api_pause.WAIT_SECONDS + 10
     try:
-        argv = [host.connection.python, "-c", HOLD, str(scaled(WAIT_SECONDS))]
-        return context.ssh.run(host, argv, timeout=WAIT_SECONDS + 10).out.strip()
-    except ScalerError as e:
-        return e.message
+        pause = host_script.change(
+            context.ssh, host, "api_server.pause", request, _Pause, failed="not paused", timeout=timeout
+        )
+    except ScalerError:
+        # The signals report a pause that does not begin.
+        return False
+    return pause.late
 
 
-def _run_on_all(context: StepContext, hosts: Sequence[Host], script: str, name: str) -> str:
-    def run(host: Host) -> SshResult:
-        argv = ["sh", "-c", script, "hold", name, str(scaled_int(WAIT_SECONDS))]
-        return context.ssh.run(host, argv, timeout=WAIT_SECONDS + 10)
-
-    results = on_each(hosts, run)
-    reasons = {
-        host: result.message if isinstance(result, ScalerError) else result.err.strip() or "not paused in time"
-        for host, result in results.items()
-        if isinstance(result, ScalerError) or result.status != 0
-    }
-    return "; ".join(f"{host}: {why}" for host, why in reasons.items())
+def _run_on_all(context: StepContext, hosts: Sequence[Host], signal: Callable[[Ssh, Host], SshResult]) -> str:
+    """Send ``signal`` to all ``hosts`` in parallel; return the failures."""
+    failures = []
+    for name, result in on_each(hosts, partial(signal, context.ssh)).items():
+        if isinstance(result, ScalerError):
+            failures.append(f"{name}: {result.message}")
+        elif result.status != 0:
+            failures.append(f"{name}: {result.err.strip() or 'not paused in time'}")
+    return "; ".join(failures)
 
 
 class MoveEtcdLeader(FixedDescription, NoUndo):

@@ -12,9 +12,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
+from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.run_state import RunState
-from scaler.steps.base import FixedDescription, NoUndo, must_run
+from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
 from scaler.steps.etcd.health import converge, peer_url
 from scaler.steps.units import log_excerpt
@@ -36,14 +37,6 @@ START_SECONDS = 30.0
 # How many seconds scaler waits for the unit; after that the start continues by itself.
 UNIT_SECONDS = 5
 
-_DIRECTORY = "/run/systemd/system/etcd.service.d"
-_FILE = f"{_DIRECTORY}/scaler-learner.conf"
-_UNLIMITED = f"""
-mkdir -p {_DIRECTORY} && printf '[Service]\\nTimeoutStartSec=0\\n' > {_FILE} &&
-systemctl daemon-reload
-"""
-# daemon-reload would restore the timeout of a start in progress, so run this only after the start has ended.
-_LIMITED = f"[ ! -e {_FILE} ] || {{ rm {_FILE} && systemctl daemon-reload; }}"
 # The peer URLs of the members that this run, or a run that it continues, may have added.
 _REQUESTED_PEER_URLS = RunState[set[str]](
     lambda context: {fact["peer_url"] for fact in context.earlier_facts if fact.get("peer_url")}
@@ -51,18 +44,18 @@ _REQUESTED_PEER_URLS = RunState[set[str]](
 
 
 def restore_start_timeout(context: StepContext, host: Host) -> None:
-    """Restore the timeout of etcd's starts on ``host``; raises StepError if that fails."""
-    _set_start_timeout(context, host, _LIMITED)
+    """Restore the timeout of etcd's starts on ``host``; raises StepError if that fails.
+
+    Call this only after the start has ended: daemon-reload would also limit a start that is in progress.
+    """
+    _set_start_timeout(context, host, unlimited=False)
 
 
-def _set_start_timeout(context: StepContext, host: Host, script: str) -> None:
-    must_run(
-        context,
-        host,
-        ["sh", "-c", script],
-        failed=f"{host.name}: cannot set the start timeout of {ETCD_UNIT}",
-        timeout=60,
-    )
+def _set_start_timeout(context: StepContext, host: Host, *, unlimited: bool) -> None:
+    """Disable or restore systemd's timeout for the start of etcd on ``host``."""
+    request = {"unit": ETCD_UNIT, "unlimited": unlimited}
+    failed = f"{host.name}: cannot set the start timeout of {ETCD_UNIT}"
+    host_script.must_change(context.ssh, host, "etcd.start.set_unlimited", request, failed=failed)
 
 
 class AddLearner(FixedDescription):
@@ -97,7 +90,7 @@ class AddLearner(FixedDescription):
             return
         _must_not_vote(_find_member(context, url))
         try:
-            context.ssh.run(host, ["systemctl", "disable", "--now", "etcd.service"], timeout=120)
+            host_script.run_change(context.ssh, host, "units.stop", {"units": [ETCD_UNIT]}, timeout=120)
             restore_start_timeout(context, host)
         except ScalerError as e:
             context.say(f"{host.name} is unreachable ({e.message}); removing its learner anyway")
@@ -172,7 +165,7 @@ class StartLearner(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write etcd's configuration, start the unit, and wait for the member's name."""
         for host in hosts:
-            _set_start_timeout(context, host, _UNLIMITED)
+            _set_start_timeout(context, host, unlimited=True)
             if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_SECONDS):
                 raise StepError(f"{host.name}: {failures[host.name]}")
             if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS):

@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.facts.running import ETCD
 from scaler.gateways.clock import wait_while
+from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text, scaled_int, seconds_for
+from scaler.model.base import Value
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
@@ -38,8 +40,6 @@ EVERY = 0.5
 # acknowledged in time, but not forever.
 TIMES, MORE_BYTES = 20, 1 << 30
 PROMOTE_SECONDS = 60.0
-# Prints how many bytes the unit's main process has sent to storage (proc(5)); nothing if it does not run.
-WRITTEN = f"sed -n 's/^write_bytes: //p' /proc/$(systemctl show --property=MainPID {ETCD_UNIT} | cut -d= -f2)/io"
 
 
 class WaitForLearner(NoUndo):
@@ -64,6 +64,19 @@ class WaitForLearner(NoUndo):
             wait_while(context.clock, _CatchUp(context, host).is_behind, timeout=math.inf, every=EVERY)
             restore_start_timeout(context, host)
         return {}
+
+
+class _Stored(Value):
+    size_bytes: int
+
+
+def _read_stored_bytes(context: StepContext, host: Host) -> int:
+    """Return how many bytes the etcd process on ``host`` has written to disk; 0 if it does not run."""
+    failed = "the progress of its learner cannot be read"
+    stored = host_script.read(
+        context.ssh, host, "units.read_stored", {"unit": ETCD_UNIT}, _Stored, failed=failed, timeout=15
+    )
+    return stored.size_bytes
 
 
 class _CatchUp:
@@ -126,7 +139,7 @@ class _CatchUp:
 
     def _check_writes(self, size: int) -> str:
         """Check whether a learner that does not answer yet writes data to disk; the database has ``size`` bytes."""
-        written = int(self._context.ssh.run(self._host, ["sh", "-c", WRITTEN], timeout=15).out.strip() or 0)
+        written = _read_stored_bytes(self._context, self._host)
         # Only a new maximum is progress: an etcd that crashes and starts again and again makes none.
         if self._written < written <= TIMES * size + MORE_BYTES:
             self._written, self._progress_at = written, self._context.clock.monotonic()

@@ -56,4 +56,4 @@ def _read(ssh: Ssh, host: Host, unit: str, data: str = "") -> _Start:
 
 def _set_timeout(ssh: Ssh, host: Host, unit: str, seconds: int) -> None:
     failed = f"cannot set the start timeout of {unit}"
-    host_script.read(ssh, host, "etcd.start.set_timeout", {"unit": unit, "seconds": seconds}, Value, failed=failed)
+    host_script.change(ssh, host, "etcd.start.set_timeout", {"unit": unit, "seconds": seconds}, Value, failed=failed)

@@ -16,11 +16,11 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import balancer_host
 from scaler.gateways.clock import wait_while
 from scaler.gateways.inventory import fenced
-from scaler.gateways.ssh import on_each, vrrp
+from scaler.gateways.ssh import host_script, on_each, vrrp
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import edited_files
 from scaler.preflight.balancers import default_maxconn
-from scaler.steps.base import must_run, run_playbook, without
+from scaler.steps.base import run_playbook, without
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import clients, driver_of, must_serve
 from scaler.steps.load_balancers.takeover import holds_vip
@@ -118,16 +118,16 @@ def _with_vrrp(context: StepContext, hosts: Sequence[Host]) -> list[Host]:
 @contextmanager
 def _keeping_vip(context: StepContext, host: Host) -> Iterator[None]:
     """Let a holder answer at the VIP during its reload: Keepalived drops the VIP when multicast becomes unicast."""
-    address = [f"{context.cluster.settings.vip}/32", "dev", "lo"]
+    vip = context.cluster.settings.vip
     if holds_vip(context, host):
         # The address expires if scaler is killed.
-        seconds = str(round(scaled(3 * SECONDS)))
-        argv = ["ip", "address", "replace", *address, "valid_lft", seconds, "preferred_lft", seconds]
-        must_run(context, host, argv, failed=f"{host.name}: the VIP cannot be added to lo")
+        request = {"vip": vip, "seconds": round(scaled(3 * SECONDS))}
+        failed = f"{host.name}: the VIP cannot be added to lo"
+        host_script.must_change(context.ssh, host, "vip.add_to_loopback", request, failed=failed)
     try:
         yield
     finally:
-        context.ssh.run(host, ["ip", "address", "delete", *address])
+        host_script.run_change(context.ssh, host, "vip.delete_from_loopback", {"vip": vip})
 
 
 def _configure(context: StepContext, hosts: Sequence[Host], masters: Sequence[Host]) -> None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import NoUndo
@@ -22,7 +22,7 @@ from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
 from scaler.steps.units import start, stop
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.plan import Plan
@@ -34,41 +34,6 @@ SECONDS = 15.0
 # Keepalived with the highest priority takes the VIP once its checks have passed, after three advertisements.
 RETURN_SECONDS = 10.0
 NO_VIP = "There is nothing to do: the cluster has no VIP."
-
-# The host neither answers ARP requests for the VIP nor sends them from it (Linux, Documentation/networking/ip-sysctl).
-# The previous ARP settings are saved in a file that the reset of a host does not delete.
-HOLD = """
-set -e
-own=/proc/sys/net/ipv4/conf/$2
-[ -e /run/scaler-vip ] || cat "$own/arp_ignore" "$own/arp_announce" > /run/scaler-vip
-echo 1 > "$own/arp_ignore"
-echo 2 > "$own/arp_announce"
-ip address replace "$1/32" dev lo
-"""
-LET_GO = """
-[ -e /run/scaler-vip ] || exit 0
-own=/proc/sys/net/ipv4/conf/$2
-ip address delete "$1/32" dev lo 2> /dev/null
-{ read -r ignore; read -r announce; } < /run/scaler-vip
-echo "$ignore" > "$own/arp_ignore" && echo "$announce" > "$own/arp_announce" && rm /run/scaler-vip
-"""
-_RULE = '-d "$1/32" -p tcp --dport "$2" ! --syn -j SCALER-VIP'
-# Packets of this host's own connections have a socket here, so they are not forwarded.
-SEND_ON = f"""
-set -e
-table="iptables -w -t mangle"
-$table -N SCALER-VIP 2> /dev/null || $table -F SCALER-VIP
-$table -A SCALER-VIP -m socket -j RETURN
-$table -A SCALER-VIP -j TEE --gateway "$3"
-$table -A SCALER-VIP -j DROP
-$table -C PREROUTING {_RULE} 2> /dev/null || $table -I PREROUTING {_RULE}
-"""
-SEND_NOTHING_ON = f"""
-table="iptables -w -t mangle"
-$table -S SCALER-VIP > /dev/null 2>&1 || exit 0
-$table -D PREROUTING {_RULE} 2> /dev/null
-$table -F SCALER-VIP && $table -X SCALER-VIP
-"""
 
 
 def _start_forwarding(context: StepContext, host: Host, others: Sequence[Host]) -> bool:
@@ -85,41 +50,41 @@ def _set_up_forwarding(context: StepContext, host: Host, others: Sequence[Host])
     vip = context.cluster.settings.vip or ""
     if ipaddress.ip_address(vip).version != 4:  # noqa: PLR2004 - IPv4
         return "connections are forwarded for IPv4 only"
-    argv = [vip, str(context.cluster.settings.api_port), host.address]
+    request = {"port": context.cluster.settings.api_port, "holder": host.address}
     errors = {
-        host.name: _run_for_interface(context, host, HOLD),
-        **on_each(others, lambda other: _run_script(context, other, SEND_ON, argv)),
+        host.name: _run_for_interface(context, host, "vip.hold"),
+        **on_each(others, lambda other: _run_operation(context, other, "vip.start_forwarding", request)),
     }
     return "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
 
 
 def _stop_forwarding(context: StepContext, host: Host, *, to: Sequence[Host], on: Sequence[Host]) -> None:
     """Undo what ``_start_forwarding`` did, if anything; the run reports for ``host`` what could not be undone."""
-    vip = context.cluster.settings.vip or ""
-    argv = [vip, str(context.cluster.settings.api_port)]
+    request = {"port": context.cluster.settings.api_port}
     errors = {
-        **on_each(to, lambda each: _run_for_interface(context, each, LET_GO)),
-        **on_each(on, lambda each: _run_script(context, each, SEND_NOTHING_ON, argv)),
+        **on_each(to, lambda each: _run_for_interface(context, each, "vip.release")),
+        **on_each(on, lambda each: _run_operation(context, each, "vip.stop_forwarding", request)),
     }
     left = "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
     if left:
         context.postpone(host.name, f"packets for the VIP may still be forwarded: {left}")
 
 
-def _run_for_interface(context: StepContext, host: Host, script: str) -> str:
+def _run_for_interface(context: StepContext, host: Host, operation: str) -> str:
     try:
         interface = interface_of(context.ssh, host, host.address)
     except ScalerError as e:
         return e.message
-    return _run_script(context, host, script, [context.cluster.settings.vip or "", interface])
+    return _run_operation(context, host, operation, {"interface": interface})
 
 
-def _run_script(context: StepContext, host: Host, script: str, argv: Sequence[str]) -> str:
+def _run_operation(context: StepContext, host: Host, operation: str, request: Mapping[str, object]) -> str:
+    """Run an ``operation`` for the cluster's VIP; return its error, or an empty string."""
     try:
-        result = context.ssh.run(host, ["sh", "-c", script, "vip", *argv])
+        result = host_script.run_change(context.ssh, host, operation, {"vip": context.cluster.settings.vip, **request})
     except ScalerError as e:
         return e.message
-    return "" if result.status == 0 else result.err.strip() or f"exit status {result.status}"
+    return "" if result.status == 0 else host_script.cause(result)
 
 
 class MoveVip:

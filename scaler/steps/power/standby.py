@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import power
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
-from scaler.gateways.ssh import LostError, is_away
+from scaler.gateways.ssh import LostError, host_script, is_away
 from scaler.gateways.timeouts import Exact
 from scaler.model.run_state import RunState
 from scaler.preflight import refusals, warnings_in
@@ -149,8 +149,9 @@ def _shut_down(context: StepContext, host: Host) -> None:
     # The connection is expected to break, and is not waited for.
     context.answered.discard(host.name)
     with suppress(LostError):
-        if (result := context.ssh.run(host, ["systemctl", "poweroff"])).status != 0:
-            raise StepError(f"systemctl poweroff failed: {result.err.strip()}", hint="run it there by hand")
+        result = host_script.run_change(context.ssh, host, "power.shut_down", {})
+        if result.status != 0:
+            raise StepError(f"systemctl poweroff failed: {host_script.cause(result)}", hint="run it there by hand")
     context.say(f"waiting until {host.name} is off")
     if not power.wait_until_off(cluster, host, context.clock, Exact(_timeout(host))):
         raise StepError(f"{power.title(host)} does not report off after {_timeout(host)} s", hint=wrong)

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.errors import StepError
 from scaler.facts import node_parts
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, must_run, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 from scaler.steps.workers.readiness import watched_nodes
 
@@ -34,7 +35,7 @@ class MoveKubelets(FixedDescription, NoUndo):
         def move(host: Host) -> None:
             request = {"server": f"https://{settings.endpoint_for(host, master=context.is_master(host))}"}
             failed = "the kubelet's kubeconfig cannot be written"
-            host_script.read(context.ssh, host, "node.rejoin.move_kubelet", request, Value, failed=failed)
+            host_script.change(context.ssh, host, "node.rejoin.move_kubelet", request, Value, failed=failed)
 
         return failures_on(hosts, move)
 
@@ -47,23 +48,27 @@ class RestartKubelets(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Restart the units in parallel, and watch the Nodes."""
-
-        def restart(host: Host) -> None:
-            names = node_parts.inspect(context.ssh, host).units
-            must_run(context, host, ["systemctl", "restart", *names], failed=f"{', '.join(names)} did not restart")
-            units.start(context, host, *names)
-
-        failures = failures_on(hosts, restart)
-        names, watcher = [host.name for host in without(hosts, failures)], Watcher(context.kube, context.clock)
+        failures = failures_on(hosts, lambda host: _restart_node_units(context, host))
+        restarted = [host.name for host in without(hosts, failures)]
+        watcher = Watcher(context.kube, context.clock)
 
         def not_ready() -> list[str]:
-            found = watched_nodes(watcher, names) if names else {}
-            return [name for name in names if name not in found or not found[name].ready]
+            nodes = watched_nodes(watcher, restarted) if restarted else {}
+            return [name for name in restarted if name not in nodes or not nodes[name].ready]
 
         for name in watcher.wait_while(not_ready, timeout=JOIN_SECONDS):
             log = units.log_excerpt(context, context.plan.host(name), "kubelet.service")
             failures[name] = f"not Ready after {limit_text(JOIN_SECONDS)}{log}"
         return failures
+
+
+def _restart_node_units(context: StepContext, host: Host) -> None:
+    """Restart and enable the units of the kubelet and kube-proxy, whatever their installer has called them."""
+    node_units = node_parts.inspect(context.ssh, host).units
+    for unit in node_units:
+        if error := units.restart(context, host, unit.removesuffix(".service"), unit):
+            raise StepError(f"{unit} did not restart: {error}")
+    units.start(context, host, *node_units)
 
 
 MOVE_KUBELETS = MoveKubelets()

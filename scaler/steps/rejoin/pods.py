@@ -91,7 +91,9 @@ class ResetPodNetwork(FixedDescription, NoUndo):
             cidrs = _read_node(context, host).spec.pod_cidrs
             request = {"node_cidrs": cidrs, "pod_networks": context.cluster.settings.pod_networks}
             failed = "its pod network cannot be reset"
-            done = host_script.read(context.ssh, host, "node.rejoin.reset_pod_network", request, _Reset, failed=failed)
+            done = host_script.change(
+                context.ssh, host, "node.rejoin.reset_pod_network", request, _Reset, failed=failed
+            )
             if done.restarted:
                 context.say(f"{host.name}: pods that restart in {', '.join(cidrs)}: {done.restarted}")
 

@@ -9,7 +9,8 @@ from scaler.errors import PreflightError, ScalerError
 from scaler.facts import credentials, local_balancer, node_parts
 from scaler.facts.credentials import ClusterIdentity
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import host_script, on_each
+from scaler.model.base import Value
 from scaler.preflight import probe
 from scaler.preflight.leftovers import OF_WORKERS
 from scaler.preflight.routes import overlapping
@@ -17,7 +18,7 @@ from scaler.steps import units
 from scaler.steps.host_identity import recorded_identity
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
     from scaler.facts.credentials import HostCredentials
     from scaler.facts.node_parts import Parts
@@ -27,8 +28,9 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan, RecordedIdentity
     from scaler.steps.base import StepContext
 
-# Prints those of its arguments that are files, or directories with something in them.
-_LEFT = 'for path in "$@"; do [ -z "$(ls -A "$path" 2>/dev/null)" ] || echo "$path"; done'
+
+class _Occupied(Value):
+    paths: tuple[str, ...]
 
 
 class Detached(NamedTuple):
@@ -55,16 +57,29 @@ class Detached(NamedTuple):
 
 
 def with_credentials(
-    ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], known: Mapping[str, RecordedIdentity], group: str
+    ssh: Ssh,
+    cluster: Cluster,
+    hosts: Sequence[Host],
+    known: Mapping[str, RecordedIdentity],
+    group: str,
+    warn: Callable[[str], None] = lambda _: None,
 ) -> dict[str, RecordedIdentity]:
-    """Return ``known`` with the credentials that will be deleted on each of ``hosts``, which leave ``group``."""
-    stopping = node_parts.CONTROL_PLANE - ({"etcd"} if not cluster.own_etcd else set()) if group == "masters" else ()
+    """Return ``known`` with the credentials that will be deleted on each of ``hosts``, which leave ``group``.
+
+    ``warn`` is called for each CA key that stays on a host.
+    """
+    stopping = set(node_parts.CONTROL_PLANE) if group == "masters" else set()
+    if not cluster.own_etcd:
+        stopping.discard("etcd")
     foreign = [host for host in hosts if not known[host.name].receipt]
     result = dict(known)
-    for name, found in on_each(foreign, lambda host: _inspect(ssh, cluster, host, known[host.name], stopping)).items():
-        if isinstance(found, ScalerError):
-            raise PreflightError(found.message, hint=f"{found.hint or 'repair it first'}; nothing was changed")
-        result[name] = known[name].model_copy(update={"credentials": found.credentials.own if found else ()})
+    for name, node in on_each(foreign, lambda host: _inspect(ssh, cluster, host, known[host.name], stopping)).items():
+        if isinstance(node, ScalerError):
+            raise PreflightError(node.message, hint=f"{node.hint or 'repair it first'}; nothing was changed")
+        result[name] = known[name].model_copy(update={"credentials": node.credentials.own if node else ()})
+        if node:
+            for key in node.credentials.ca_keys:
+                warn(f"{name} keeps the CA key {key.path}: delete it afterwards, once you have another copy")
     return result
 
 
@@ -160,5 +175,7 @@ def report_member(context: StepContext, host: Host) -> None:
     if host.name in {each.name for each in (*cluster.masters, *cluster.workers)}:
         return
     paths = _outermost([*OF_WORKERS, *probe.OF_MEMBERS, *node_parts.inspect(context.ssh, host).stopped])
-    if left := context.ssh.run(host, ["sh", "-c", _LEFT, "left", *paths]).out.splitlines():
-        context.postpone(host.name, f"before you add {host.name} again, remove: {', '.join(left)}")
+    failed = "its remaining files cannot be listed"
+    occupied = host_script.read(context.ssh, host, "paths.read_occupied", {"paths": paths}, _Occupied, failed=failed)
+    if occupied.paths:
+        context.postpone(host.name, f"before you add {host.name} again, remove: {', '.join(occupied.paths)}")

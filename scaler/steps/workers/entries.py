@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import run_each
-from scaler.gateways.ssh import host_files, on_each
+from scaler.gateways.ssh import host_files, host_script, on_each
 from scaler.gateways.ssh.addresses import node_ip6
 from scaler.install.workers import IPV6_ADDRESSES, POD_CIDRS
 from scaler.model import entry_lines
@@ -15,7 +15,7 @@ from scaler.model.endpoints import by_family, split_pair
 from scaler.model.entry_lines import node_line
 from scaler.model.worker_model import NodeValues, fill_placeholders, is_for_peers, peer_values, placeholder
 from scaler.plan.plan import NodeEntries
-from scaler.steps.base import NoUndo, must_run
+from scaler.steps.base import NoUndo
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -68,7 +68,7 @@ def _write_etc_hosts(context: StepContext, host: Host, blocks: Mapping[str, str]
     for node, block in blocks.items():
         new = entry_lines.with_block(new, node, block)
     if new != old:
-        host_files.replace(context.ssh, host, host_files.FileChange(_HOSTS, old, new), then="true")
+        host_files.replace(context.ssh, host, host_files.FileChange(_HOSTS, old, new))
 
 
 def _remove_installer_lines(context: StepContext, master: Host, nodes: Sequence[str]) -> list[str]:
@@ -76,36 +76,61 @@ def _remove_installer_lines(context: StepContext, master: Host, nodes: Sequence[
     old = host_files.read(context.ssh, master, _HOSTS)
     new = reduce(entry_lines.without_installer_line, nodes, old)
     if new != old:
-        host_files.replace(context.ssh, master, host_files.FileChange(_HOSTS, old, new), then="true")
+        host_files.replace(context.ssh, master, host_files.FileChange(_HOSTS, old, new))
     return sorted(entry_lines.names_in(new).intersection(nodes))
 
 
 def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -> None:
-    entries, pods = context.plan.entries or NodeEntries(), context.cluster.settings.pod_cidr
-    old = new = host_files.read(context.ssh, host, entries.file)
-    own6 = node_ip6(context.ssh, host) if placeholder("node_ip6") in entries.route else ""
-    templates = NodeValues(host.name, host.address, own6).fill(entries.route).split("\n")
-    for address, network in by_family(routes, split_pair(pods)).items():
+    """Set ``routes`` in the kernel of ``host``, and in the file that sets them at boot.
+
+    ``routes`` maps the address of a node to its pod CIDR; an empty CIDR deletes the route.
+    """
+    entries = context.plan.entries or NodeEntries()
+    pod_networks = context.cluster.settings.pod_cidr
+    old_text = host_files.read(context.ssh, host, entries.file)
+    new_text = old_text
+    templates = _route_templates(context, host, entries)
+    for address, pod_network in by_family(routes, split_pair(pod_networks)).items():
         cidr = routes[address]
-        peer = peer_values(address, cidr)
-        line = next((fill_placeholders(each, peer) for each in templates if is_for_peers(each, peer)), "")
-        if not (line and network):
+        route_line = _route_line(templates, address, cidr)
+        # The file, or the cluster, does not use this address family.
+        if not route_line or not pod_network:
             continue
+        new_line = route_line if cidr else ""
         try:
-            new = entry_lines.with_route(new, pods, address, cidr and line, entries.after)
+            new_text = entry_lines.with_route(new_text, pod_networks, address, new_line, entries.after)
         except ValueError:
             raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
-        change = ["replace", cidr] if cidr else ["flush", "root", network]
-        must_run(
-            context,
-            host,
-            ["ip", *["-6"] * (":" in address), "route", *change, "via", address],
-            failed=f"the route via {address} cannot be changed",
-        )
-    if new != old:
-        host_files.replace(
-            context.ssh, host, host_files.FileChange(entries.file, old, new), then="systemctl daemon-reload"
-        )
+        _set_kernel_route(context, host, address, cidr, pod_network)
+    if new_text != old_text:
+        change = host_files.FileChange(entries.file, old_text, new_text)
+        host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_SYSTEMD)
+
+
+def _route_templates(context: StepContext, host: Host, entries: NodeEntries) -> list[str]:
+    """Return the lines that add a route on ``host``, with placeholders for the other node."""
+    needs_ipv6 = placeholder("node_ip6") in entries.route
+    ipv6_address = node_ip6(context.ssh, host) if needs_ipv6 else ""
+    return NodeValues(host.name, host.address, ipv6_address).fill(entries.route).split("\n")
+
+
+def _route_line(templates: Sequence[str], address: str, cidr: str) -> str:
+    """Return the line that routes ``cidr`` via ``address``; empty if no template is for that address family."""
+    peer = peer_values(address, cidr)
+    for template in templates:
+        if is_for_peers(template, peer):
+            return fill_placeholders(template, peer)
+    return ""
+
+
+def _set_kernel_route(context: StepContext, host: Host, via: str, cidr: str, pod_network: str) -> None:
+    """Route ``cidr`` via the address of a node; without a CIDR, delete that node's routes within ``pod_network``."""
+    failed = f"the route via {via} cannot be changed"
+    if cidr:
+        host_script.must_change(context.ssh, host, "node.routes.replace", {"cidr": cidr, "via": via}, failed=failed)
+    else:
+        request = {"cidr": pod_network, "via": via}
+        host_script.must_change(context.ssh, host, "node.routes.delete", request, failed=failed)
 
 
 class AddEntries:

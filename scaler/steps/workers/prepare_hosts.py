@@ -48,7 +48,7 @@ def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> N
         return
     if not planned:
         context.warn(f"{host.name} needs a preparation that was not known before its boot: {wanted.text}")
-    result = host_script.read(
+    result = host_script.change(
         context.ssh, host, "prepare.apply", wanted.model_dump(), _Result, failed="cannot be prepared", timeout=_SECONDS
     )
     if result.command:

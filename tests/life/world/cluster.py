@@ -255,13 +255,8 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
                 return SshResult(0, json.dumps(self._read_components(host.name)), "")
             case [_, "-", "existing.read"]:
                 return SshResult(0, json.dumps(self._traces(machine)), "")
-            case [_, "-", "renewal.restart"]:
-                return None
             case [_, "-", function] if function.startswith(("certificates.", "renewal.")):
                 return CertifiedCluster._run_script(self, host, argv, stdin)
-            case ["systemctl", "restart", unit]:
-                failure = self.restart(host.name, unit)
-                return SshResult(int(bool(failure)), "", failure)
         return None
 
     def _inspect(self, machine: Machine) -> None:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.gateways.ssh import SshResult
 from tests.fakes.kube import all_well
 from tests.fakes.kubelets import client_spec, serving_spec
-from tests.fakes.ssh import request_of
+from tests.fakes.ssh import request_of, returned
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
@@ -100,9 +100,9 @@ class Nodes:
             return None
         kubelet = self.kubelets[name]
         match argv:
-            case ["sh", "-c", script] if "systemctl restart kubelet" in script:
+            case [_, "-", "node.kubelet.end_bootstrap"]:
                 cluster.restart(name, KUBELET)
-                return SshResult(0, "serves" * kubelet.has_certificates, "")
+                return returned(client=True, serving=kubelet.has_certificates)
             case [_, "-", "node.rejoin.read"]:
                 found = json.loads(cluster.fakes.ssh.machines[name].installed_node().out)
                 found["server"] = cluster.machines[name].kubeconfigs["kubelet"][1]

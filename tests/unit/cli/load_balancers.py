@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import json
 import re
 from typing import TYPE_CHECKING, Any
@@ -11,6 +10,7 @@ import pytest
 
 from scaler.gateways.ssh import SshResult
 from tests.fakes.control_plane import KEEPALIVED, FakeControlPlane
+from tests.fakes.ssh import request_of, returned
 from tests.unit.cli.commands import invoke_cli
 from tests.unit.cli.masters import power_off
 from tests.unit.engine.faults import KilledError
@@ -32,11 +32,14 @@ def nginx(plane: FakeControlPlane, host: Host, argv: list[str], stdin: str) -> S
             text = "".join(f"server {address}:6443;\n" for address in balancer.servers.values())
             program = {"unit": "nginx.service", "files": {"/etc/lb.conf": text}, "check": [], "reload": "reload"}
             return SshResult(0, json.dumps({"running": [program] * balancer.runs}), "")
-        case ["sh", "-ec", _, "replace", _, _, _, reload]:
-            numbers = re.findall(r"(?m)^server 10.0.0.(\d)", base64.b64decode(stdin).decode())
-            return SshResult(0, balancer.put({f"m{n}": f"10.0.0.{n}" for n in numbers}, check=not reload), "")
-        case [*_, path] if path.endswith(".before-removal"):
-            return SshResult(0, "", "")
+        case [_, "-", "configuration.validate" | "configuration.replace" as operation]:
+            numbers = re.findall(r"(?m)^server 10.0.0.(\d)", request_of(stdin)["text"])
+            servers = {f"m{number}": f"10.0.0.{number}" for number in numbers}
+            return returned(error=balancer.put(servers, check=operation == "configuration.validate"))
+        case [_, "-", "configuration.save"]:
+            return returned()
+        case [_, "-", "paths.read_text"] if request_of(stdin)["path"].endswith(".before-removal"):
+            return returned(text="")
     return None
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 from typing import TYPE_CHECKING
 
 import pytest
@@ -16,6 +15,7 @@ from scaler.install.reference.workers import entries_to_add
 from scaler.model.worker_model import ControlPlane
 from scaler.plan.plan import NodeEntries
 from scaler.steps.workers.entries import ADD_ENTRIES, REMOVE_ENTRIES
+from tests.fakes.ssh import request_of, returned
 from tests.messages import naming
 from tests.unit import examples
 from tests.unit.cli.commands import invoke_cli
@@ -38,9 +38,12 @@ def hosts_files(live: FakeSession, text: str) -> dict[str, str]:
     files, context = dict.fromkeys(live.cluster.hosts(), text), live.fakes.context
 
     def run(on: Host, argv: list[str], stdin: str) -> SshResult:
-        if "replace" in argv:
-            files[on.name] = base64.b64decode(stdin).decode()
-        outputs = {"getent": "", "cat": files[on.name], "sh": base64.b64encode(files[on.name].encode()).decode()}
+        if "configuration.replace" in argv:
+            files[on.name] = request_of(stdin)["text"]
+            return returned()
+        if "paths.read_text" in argv:
+            return returned(text=files[on.name])
+        outputs = {"getent": "", "cat": files[on.name]}
         return SshResult(0, outputs[argv[0]], "")
 
     live.fakes.ssh.programs.insert(0, run)

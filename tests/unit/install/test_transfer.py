@@ -82,7 +82,7 @@ class Site:
 @pytest.fixture
 def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Site:
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("scaler.gateways.local.zstd.library", lambda: None)
+    monkeypatch.setattr("scaler.host.zstd.library", lambda: None)
     return Site(tmp_path)
 
 

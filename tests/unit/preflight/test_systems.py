@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from scaler.app import preflight
 from scaler.gateways.local import releases
-from scaler.host.change.transfer.elf import glibc_needed
 from scaler.host.read import system
+from scaler.host.read.transfer.elf import glibc_needed
 from scaler.install.binaries import worker_binaries
 from scaler.model.firewalld import Zone
 from scaler.model.state import NO_CLUSTER

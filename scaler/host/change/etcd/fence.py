@@ -1,20 +1,15 @@
-"""Keep permanently lost hosts away from etcd and the API server on this host, and find out whether they run."""
+"""Keep permanently lost hosts away from etcd and the API server on this host."""
 
 import os
-import socket
-import subprocess
-from concurrent.futures import ThreadPoolExecutor
 from typing import List, Tuple
 
+from scaler.host.change import files, units
 from scaler.host.common import Json, output, read_text
-from scaler.host.timeouts import scaled
 
 UNIT = "scaler-fence.service"
 _PATH = "/etc/systemd/system/" + UNIT
-_PROBED_PORTS = {2380: "etcd", 6443: "kube-apiserver"}
 # The old API servers use each member of etcd, and a load balancer on a lost host mixes old and new API servers.
 _BLOCKED_PORTS = ((2379, 2380), (6443, 6443))
-_CONNECT_SECONDS = 2
 _TEXT = """\
 # Written by scaler restore.
 [Unit]
@@ -48,39 +43,16 @@ def block(addresses: List[str]) -> Json:
     text = _TEXT % rules if rules else ""
     if read_text(_PATH) != text:
         if os.path.exists(_PATH):
-            _systemctl("disable", "--now", UNIT)
+            _systemctl("disable --now", UNIT)
             os.remove(_PATH)
         if text:
-            with open(_PATH + ".new", "w") as file:
-                file.write(text)
-                file.flush()
-                os.fsync(file.fileno())
-            os.rename(file.name, _PATH)
+            files.write(_PATH, text.encode(), mode=0o644)
         _systemctl("daemon-reload")
     if text:
-        _systemctl("enable", "--now", UNIT)
+        _systemctl("enable --now", UNIT)
     return {}
 
 
 def _systemctl(*words: str) -> None:
-    if subprocess.run(["systemctl", *words], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).returncode:
+    if units.run_job(*words):
         raise SystemExit("systemctl %s failed; see: journalctl -u %s" % (" ".join(words), UNIT))
-
-
-def _accepts(target: Tuple[str, int]) -> bool:
-    try:
-        socket.create_connection(target, scaled(_CONNECT_SECONDS)).close()
-    except OSError:
-        return False
-    return True
-
-
-def read(addresses: List[str]) -> Json:
-    """Return the components that accept a connection from this host, for each address that has any."""
-    targets = [(address, port) for address in addresses for port in _PROBED_PORTS]
-    running: Json = {}
-    with ThreadPoolExecutor(len(targets) or 1) as pool:
-        for (address, port), accepts in zip(targets, pool.map(_accepts, targets)):
-            if accepts:
-                running.setdefault(address, []).append(_PROBED_PORTS[port])
-    return {"running": running}

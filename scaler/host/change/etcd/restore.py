@@ -2,7 +2,6 @@
 
 import contextlib
 import fcntl
-import glob
 import json
 import os
 import shutil
@@ -11,28 +10,23 @@ import tarfile
 import time
 from typing import Callable, Iterator, List, Optional
 
-from scaler.host.change.etcd.directories import (
+from scaler.host.change import files
+from scaler.host.change.etcd.data_files import commit_all, raise_revision, set_authentication
+from scaler.host.change.etcd.directories import move_to_its_disk, replace
+from scaler.host.common import SYSTEM_PATH, Json, digest, output, read_text
+from scaler.host.read.etcd import directories
+from scaler.host.read.etcd.database import authenticates, last_key_revision, summarize
+from scaler.host.read.etcd.directories import (
     Place,
-    disks,
     files_in,
-    move_to_its_disk,
-    replace,
     restored_wal,
     snap_directory,
     swaps,
     wal_directory,
     work,
 )
-from scaler.host.common import SYSTEM_PATH, Json, digest, output, read_text
-from scaler.host.read.etcd.database import (
-    ChangedError,
-    authenticates,
-    last_key_revision,
-    raise_revision,
-    set_authentication,
-    summarize,
-)
-from scaler.host.read.etcd.log import commit_all, known_to_raft, read_log
+from scaler.host.read.etcd.log import read_log
+from scaler.host.read.etcd.restore import copies_in, database_in, log_end, read_record
 from scaler.host.timeouts import limit_text, scaled
 
 SOURCE, SNAPSHOT, ARCHIVE = "source.db", "snapshot.db", "source.tar"
@@ -44,14 +38,6 @@ _ENVIRONMENT = {"PATH": SYSTEM_PATH, "ETCDCTL_API": "3"}
 # What an etcd that is ready answers if it has authentication, or the alarm CORRUPT.
 _REFUSALS = ("user name is empty", "corrupt cluster")
 Client = Callable[..., str]
-
-
-def _database(data: str) -> str:
-    return os.path.join(data, "member", "snap", "db")
-
-
-def _program(place: Place, name: str) -> str:
-    return shutil.which(name, path=os.path.dirname(place["etcd"]) + ":" + SYSTEM_PATH) or ""
 
 
 def _run(*argv: str, seconds: int = PROGRAM_SECONDS) -> str:
@@ -78,45 +64,8 @@ def _alone() -> Iterator[None]:
 
 
 def _write_record(place: Place, record: Json) -> None:
-    with open(work(place, "record.new"), "w") as file:
-        json.dump(record, file)
-        file.flush()
-        os.fsync(file.fileno())
-    os.rename(file.name, work(place, "record"))
+    files.write(work(place, "record"), json.dumps(record).encode())
     output("sync", "--file-system", place["data"], seconds=PROGRAM_SECONDS)
-
-
-def _record(place: Place) -> Json:
-    return dict(json.loads(read_text(work(place, "record")) or "{}"))
-
-
-def read(place: Place, *, content: bool = True) -> Json:
-    """Read the free space and the record of the last restore; with ``content`` also the member's log and database."""
-    files = [_database(place["data"]), *files_in(wal_directory(place))]
-    found: Json = {
-        "disks": disks(place, _copies(place)),
-        "size_bytes": sum(os.path.getsize(path) for path in files if os.path.isfile(path)),
-        "tool": _program(place, "etcdutl"),
-        "record": _record(place) or None,
-    }
-    try:
-        if content and found["size_bytes"]:
-            found.update(data=_read_data(place), log=_log_end(wal_directory(place)))
-    except (OSError, ValueError) as e:
-        found.update(damage=str(e), is_written=isinstance(e, ChangedError))
-    return found
-
-
-def _read_data(place: Place) -> Json:
-    data = summarize(_database(place["data"]))
-    listed = {member["ID"] for member in data["members"]}
-    current = known_to_raft(listed, snap_directory(place), wal_directory(place))
-    return dict(data, members=[member for member in data["members"] if member["ID"] in current])
-
-
-def _log_end(directory: str) -> Json:
-    log = read_log(directory)
-    return {name: getattr(log, name) for name in ("cluster_id", "member_id", "term", "last_index")}
 
 
 def begin(place: Place) -> Json:
@@ -129,17 +78,10 @@ def begin(place: Place) -> Json:
 
 
 def _delete_copies(place: Place) -> None:
-    if _record(place).get("phase") in ("staged", "swapping"):
+    if read_record(place).get("phase") in ("staged", "swapping"):
         # That restore cannot continue without its copies.
         _delete(work(place, "record"))
-    _delete(*_copies(place))
-
-
-def _copies(place: Place) -> List[str]:
-    paths = glob.glob(os.path.join(glob.escape(work(place)), "*"))
-    for directory in swaps(place):
-        paths += directory.copies()
-    return [path for path in paths if path != work(place, "record")]
+    _delete(*copies_in(place))
 
 
 def _delete(*paths: str) -> None:
@@ -151,7 +93,7 @@ def _delete(*paths: str) -> None:
 
 
 def _restore(place: Place, snapshot: str, target: str, options: List[str], seconds: int) -> None:
-    tool = _program(place, "etcdutl") or _program(place, "etcdctl")
+    tool = directories.find_program(place, "etcdutl") or directories.find_program(place, "etcdctl")
     _run(tool, "snapshot", "restore", snapshot, "--data-dir", target, *options, seconds=seconds)
 
 
@@ -165,7 +107,13 @@ def _isolated(place: Place, data: str, options: List[str], timeout: int) -> Iter
         etcd = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=_ENVIRONMENT)
 
     def etcdctl(*words: str, seconds: int = timeout) -> str:
-        enter = ["nsenter", "--net=/proc/%d/ns/net" % etcd.pid, _program(place, "etcdctl"), "--endpoints", _URL]
+        enter = [
+            "nsenter",
+            "--net=/proc/%d/ns/net" % etcd.pid,
+            directories.find_program(place, "etcdctl"),
+            "--endpoints",
+            _URL,
+        ]
         limits = ["--%s-timeout=%ds" % (kind, scaled(seconds)) for kind in ("dial", "command")]
         return _run(*enter, *limits, "-w", "json", *words, seconds=timeout)
 
@@ -206,7 +154,7 @@ def _shrink(etcdctl: Client) -> List[Json]:
 
 def _run_trial(place: Place, trial: str, options: List[str], seconds: int) -> List[Json]:
     """Let etcd apply the log in ``trial``, and shrink the result; return the alarms that it had."""
-    database = _database(trial)
+    database = database_in(trial)
     needs_login = authenticates(database)
     with _isolated(place, trial, options, seconds) as etcdctl:
         if not needs_login:
@@ -264,13 +212,13 @@ def prove(place: Place, *, from_file: bool, seconds: int = PROGRAM_SECONDS) -> J
         _delete(work(place, SOURCE), work(place, ARCHIVE))
         log, options = None, []
         if not from_file:
-            log, options = _log_end(trial + "/member/wal"), ["--force-new-cluster"]
+            log, options = log_end(trial + "/member/wal"), ["--force-new-cluster"]
             commit_all(read_log(trial + "/member/wal"))
         alarms = _run_trial(place, trial, options, seconds)
-        data = summarize(_database(trial))
+        data = summarize(database_in(trial))
         if data["alarms"]:
             raise SystemExit("its alarms cannot be cleared")
-        os.rename(_database(trial), snapshot)
+        os.rename(database_in(trial), snapshot)
         _delete(trial)
         checksum = bytes.fromhex(digest(snapshot))
         with open(snapshot, "ab") as file:
@@ -285,15 +233,15 @@ def stage(
     """Restore the snapshot beside the member's data, at ``revision``; a tool that ``bumps`` sets that itself."""
     snapshot, restored = work(place, SNAPSHOT), work(place, "restored")
     with _alone():
-        _delete(*(path for path in _copies(place) if path != snapshot))
+        _delete(*(path for path in copies_in(place) if path != snapshot))
         if place["wal"]:
             options = [*options, "--wal-dir", restored_wal(place)]
         if bumps:
             options = [*options, "--bump-revision", str(revision - last_key_revision(snapshot)), "--mark-compacted"]
         _restore(place, snapshot, restored, options, seconds)
         if not bumps:
-            raise_revision(_database(restored), revision)
-        elif last_key_revision(_database(restored)) != revision:
+            raise_revision(database_in(restored), revision)
+        elif last_key_revision(database_in(restored)) != revision:
             raise SystemExit("the restored data does not have the revision %d" % revision)
         _hand_over(place)
         _write_record(place, dict(record, phase="staged"))
@@ -317,17 +265,17 @@ def record_stop(place: Place) -> Json:
     """Record and return where the stopped member's log ends: if it ends elsewhere later, the member has run again."""
     log: Optional[Json] = None
     with contextlib.suppress(OSError, ValueError):
-        log = _log_end(wal_directory(place))
+        log = log_end(wal_directory(place))
     with _alone():
-        if _record(place).get("phase") == "staged":
-            _write_record(place, dict(_record(place), stopped_at=log))
+        if read_record(place).get("phase") == "staged":
+            _write_record(place, dict(read_record(place), stopped_at=log))
     return {"log": log}
 
 
 def swap(place: Place, suffix: str) -> Json:
     """Keep the member's files in directories that end with ``suffix``, and put the restored ones in their place."""
     with _alone():
-        record = _record(place)
+        record = read_record(place)
         if not record:
             raise SystemExit("another restore has deleted the staged data")
         if record["phase"] in ("swapped", "finished"):
@@ -348,7 +296,7 @@ def finish(place: Place, suffix: str) -> Json:
     """Delete the copies, and record the end of the restore; return the directories with the old data."""
     with _alone():
         _delete_copies(place)
-        if _record(place):
-            _write_record(place, dict(_record(place), phase="finished"))
+        if read_record(place):
+            _write_record(place, dict(read_record(place), phase="finished"))
     old = [directory.old(suffix) for directory in swaps(place)]
     return {"paths": list(filter(os.path.lexists, old))}

@@ -1,6 +1,5 @@
 """Serve a fixed set of files over HTTP, to a fixed set of addresses."""
 
-import glob
 import http.server
 import ipaddress
 import os
@@ -10,7 +9,7 @@ import socketserver
 import time
 from typing import Any, BinaryIO, Dict, Iterable
 
-from scaler.host.common import read_text
+from scaler.host.programs import runs_etcd
 from scaler.host.timeouts import scaled
 
 # If scaler's machine is lost, sshd does not close the connection for hours.
@@ -25,7 +24,7 @@ class FileServer(socketserver.ThreadingTCPServer):
     request_queue_size = 64
 
     def __init__(self, address: str, port: int, clients: Iterable[str], paths: Dict[str, str]) -> None:
-        if any(read_text(path) == "etcd\n" for path in glob.glob("/proc/[0-9]*/comm")):
+        if runs_etcd():
             raise OSError("etcd runs there, and needs its disk and network")
         self.address_family = socket.AF_INET6 if ":" in address else socket.AF_INET
         self.clients = {ipaddress.ip_address(each) for each in clients}

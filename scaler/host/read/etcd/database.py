@@ -19,9 +19,9 @@ _BRANCH, _LEAF = 1, 2
 _HEADER = 16
 _LARGEST_VALUE = 64 << 20
 # Buckets and their keys.
-_COMPACTED = b"meta", b"finishedCompactRev"
+COMPACTED = b"meta", b"finishedCompactRev"
 _STORAGE_VERSION = b"meta", b"storageVersion"
-_AUTHENTICATES = b"auth", b"authEnabled"
+AUTHENTICATES = b"auth", b"authEnabled"
 
 
 class ChangedError(ValueError):
@@ -62,13 +62,11 @@ class DatabaseFile:
                 return self.read(at, size)
         return b""
 
-    def overwrite(self, bucket: bytes, key: bytes, start: bytes) -> None:
-        """Replace the first bytes of a value."""
+    def offset_of(self, bucket: bytes, key: bytes, least_size: int) -> int:
+        """Return where a value of at least ``least_size`` bytes begins."""
         for name, at, size in self.items(bucket):
-            if name == key and size >= len(start):
-                os.pwrite(self._descriptor, start, at)
-                os.fsync(self._descriptor)
-                return
+            if name == key and size >= least_size:
+                return at
         raise ValueError("the database has no %s" % key.decode())
 
     def _newest_meta(self) -> Tuple[int, int, int]:
@@ -106,8 +104,8 @@ def _is_valid(meta: bytes) -> bool:
 
 
 @contextlib.contextmanager
-def _opened(path: str, *, write: bool = False) -> Iterator[DatabaseFile]:
-    with open(path, "r+b" if write else "rb") as file:
+def opened(path: str) -> Iterator[DatabaseFile]:
+    with open(path, "rb") as file:
         try:
             database = DatabaseFile(file.fileno())
             try:
@@ -125,7 +123,7 @@ def _revision(stored: bytes) -> int:
 
 def summarize(path: str) -> Json:
     """Return revision and members of a database, and what identifies its cluster; raises ValueError or OSError."""
-    with _opened(path) as database:
+    with opened(path) as database:
         objects = StoredObjects()
         stored_as = b""
         for stored_as, at, size in database.items(b"key"):
@@ -139,7 +137,7 @@ def summarize(path: str) -> Json:
         alarms = [fields(key) for key, _, _ in database.items(b"alarm")]
         return dict(
             objects.summary(),
-            revision=max(_revision(stored_as), _revision(database.get(*_COMPACTED))),
+            revision=max(_revision(stored_as), _revision(database.get(*COMPACTED))),
             members=[_as_etcdctl_lists(member) for member in members],
             alarms=[{"memberID": alarm.get(1, 0), "alarm": alarm.get(2, 0)} for alarm in alarms],
             encryptions=objects.encryptions(),
@@ -159,22 +157,10 @@ def _as_etcdctl_lists(member: Json) -> Json:
 
 def last_key_revision(path: str) -> int:
     """Return the revision from which --bump-revision counts; a compaction may have removed later deletions."""
-    with _opened(path) as database:
+    with opened(path) as database:
         return max((_revision(key) for key, _, _ in database.items(b"key")), default=0)
 
 
-def raise_revision(path: str, revision: int) -> None:
-    """Mark a database as compacted at ``revision``; etcd continues from there. For versions without --bump-revision."""
-    with _opened(path, write=True) as database:
-        database.overwrite(*_COMPACTED, struct.pack(">q", revision))
-
-
 def authenticates(path: str) -> bool:
-    with _opened(path) as database:
-        return database.get(*_AUTHENTICATES) == b"\1"
-
-
-def set_authentication(path: str, *, enabled: bool) -> None:
-    """Switch the authentication of a copy that has had it; its users and roles stay."""
-    with _opened(path, write=True) as database:
-        database.overwrite(*_AUTHENTICATES, bytes([enabled]))
+    with opened(path) as database:
+        return database.get(*AUTHENTICATES) == b"\1"

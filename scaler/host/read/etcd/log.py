@@ -1,4 +1,4 @@
-"""Read the end of an etcd member's write-ahead log, and commit the entries in a copy of it.
+"""Read the end of an etcd member's write-ahead log.
 
 A log file is a row of frames: eight bytes of length, a protobuf record, and padding to a multiple of eight bytes.
 Each record has the CRC-32C of the data of all records up to it.
@@ -7,14 +7,13 @@ Each record has the CRC-32C of the data of all records up to it.
 import contextlib
 import glob
 import os
-import struct
 from typing import Any, Dict, Iterator, List, NamedTuple, Set, Tuple
 
-_METADATA, _ENTRY, _STATE, _SNAPSHOT = 1, 2, 3, 5
+_METADATA, _ENTRY, STATE, _SNAPSHOT = 1, 2, 3, 5
 _CONFIGURATION_CHANGE = 1
 # A power cut can tear the records of the last write. etcd itself verifies the earlier ones when it starts.
 _VERIFIED_RECORDS = 64
-_PADDED = 1 << 63
+PADDED = 1 << 63
 # Parts of the last write can follow a torn frame; etcd accepts requests of up to 10 MiB.
 _SECTOR, _LARGEST_WRITE = 512, 10 << 20
 
@@ -68,10 +67,6 @@ def _each_field(message: bytes) -> Iterator[Tuple[int, Any]]:
             raise ValueError("a field is incomplete or has an unknown type")
 
 
-def _encoded(number: int) -> bytes:
-    return bytes([number]) if number < 0x80 else bytes([number & 0x7F | 0x80]) + _encoded(number >> 7)
-
-
 def _crc_of_byte(value: int) -> int:
     for _ in range(8):
         value = value >> 1 ^ (0x82F63B78 if value & 1 else 0)
@@ -93,7 +88,7 @@ def _frame_end(content: bytes, at: int) -> Tuple[int, int]:
     """Return the offsets at which the record of the frame at ``at`` ends, and its padding."""
     word = int.from_bytes(content[at : at + 8], "little")
     end = at + 8 + (word & (1 << 56) - 1)
-    return end, end + (word >> 56 & 7 if word & _PADDED else 0)
+    return end, end + (word >> 56 & 7 if word & PADDED else 0)
 
 
 def _is_torn(content: bytes, at: int) -> bool:
@@ -141,7 +136,7 @@ def read_log(directory: str) -> Log:
             numbers = {key: value for key, value in values.items() if isinstance(value, int)}
             if record.kind == _METADATA:
                 ids = numbers
-            elif record.kind == _STATE:
+            elif record.kind == STATE:
                 state = numbers
             elif record.kind == _ENTRY:
                 # A new leader replaces entries by writing others with the same index.
@@ -188,20 +183,3 @@ def _configured_ids(snap_directory: str, wal_directory: str) -> Iterator[int]:
 def _ids_in(configuration: bytes) -> List[int]:
     """Return the voting members and the learners."""
     return [value for number, value in _each_field(configuration) if number in (1, 2)]
-
-
-def commit_all(log: Log) -> None:
-    """Record that all entries of ``log`` are committed, as its member would after winning an election.
-
-    A follower learns only later that the leader has acknowledged a write, and --force-new-cluster discards the entries
-    that are not known to be committed.
-    """
-    state = {1: max(log.state.get(1, 0), log.term), 2: log.state.get(2, 0), 3: log.last_index}
-    data = b"".join(bytes([field << 3]) + _encoded(value) for field, value in state.items())
-    record = b"\x08%c\x10%s\x1a%s%s" % (_STATE, _encoded(crc32c(data, log.last.crc)), _encoded(len(data)), data)
-    padding = -len(record) % 8
-    with open(log.path, "r+b") as file:
-        file.seek(log.last.end)
-        file.write(struct.pack("<Q", len(record) | (_PADDED | padding << 56 if padding else 0)))
-        file.write(record + bytes(padding))
-        file.truncate()

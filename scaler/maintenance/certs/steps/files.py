@@ -88,7 +88,7 @@ def _records(context: StepContext) -> Path:
 def _call(context: StepContext, host: Host | None, function: str, **request: Any) -> _Result:  # noqa: ANN401 - JSON
     failed = "its certificates could not be changed"
     if host:
-        return host_script.read(context.ssh, host, f"renewal.{function}", request, _Result, failed=failed)
+        return host_script.change(context.ssh, host, f"renewal.{function}", request, _Result, failed=failed)
     try:
         return _Result.model_validate(getattr(script, function)(**request, records=str(_records(context))))
     except OSError as e:

@@ -52,4 +52,4 @@ def delete_record(context: StepContext, host: Host) -> None:
 
 
 def _call(context: StepContext, host: Host, function: str, **request: object) -> None:
-    host_script.read(context.ssh, host, function, request, Value, failed="its files could not be changed")
+    host_script.change(context.ssh, host, function, request, Value, failed="its files could not be changed")

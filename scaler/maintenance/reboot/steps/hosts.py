@@ -1,7 +1,4 @@
-"""Run the operator's command on hosts, reboot them, and wait until they have another boot ID.
-
-Each script gets the boot ID that it is meant for, so a repetition after a lost connection never acts on the next boot.
-"""
+"""Run the operator's command on hosts, reboot them, and wait until they have another boot ID."""
 
 from __future__ import annotations
 
@@ -14,10 +11,12 @@ from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.gateways.local.process import last_words
-from scaler.gateways.ssh import is_away
+from scaler.gateways.ssh import host_script, is_away
 from scaler.gateways.timeouts import Exact, limit_text, scaled
+from scaler.host.change.power import BOOT_ID, LOG
 from scaler.maintenance.reboot.recipe import REPAIR, REPAIRED_ANNOTATION
 from scaler.maintenance.reboot.steps.service import must_be_spared
+from scaler.model.base import Value
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
@@ -31,29 +30,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
-BOOT_ID = "/proc/sys/kernel/random/boot_id"
-LOG = "/var/log/scaler-reboot.log"
 READY_SECONDS = 300.0
 _TIMED_OUT = {124, 137}
-# Arguments: boot ID, run, seconds, command. The output goes to a file, so that a lost connection does not kill a
-# package manager. A repetition in the same run waits for the lock, and returns the first result.
-RUN = f"""
-[ "$(cat {BOOT_ID})" = "$1" ] || {{ echo "the host rebooted while it ran"; exit 1; }}
-exec 9> /run/scaler-reboot.lock && flock 9 || exit 1
-result=/run/scaler-reboot.$2
-if [ ! -s "$result" ]; then
-  (umask 077; : > {LOG})
-  timeout --kill-after=30 "$3" sh -c "$4" < /dev/null > {LOG} 2>&1 9>&-
-  echo $? > "$result"
-fi
-tail -c 1000 {LOG} | tail -n 5
-exit "$(cat "$result")"
-"""
-REBOOT = f"""
-[ "$(cat {BOOT_ID})" = "$1" ] || exit 0
-flock -n /run/scaler-reboot.lock true || {{ echo "the command of an earlier run is still running" >&2; exit 1; }}
-systemctl reboot || [ "$(systemctl is-system-running)" = stopping ]
-"""
 # The boot ID of each host before its reboot.
 _BOOT_IDS = RunState[dict[str, str]](lambda _: {})
 
@@ -69,6 +47,34 @@ def _boot_id(context: StepContext, host: Host) -> str:
     return result.out.strip()
 
 
+class _CommandResult(Value):
+    status: int
+    output: str
+
+
+def _run_command(context: StepContext, host: Host) -> None:
+    """Run the operator's command; raises StepError with the end of its output if it fails."""
+    options = _options(context.plan)
+    seconds = options.command_timeout
+    request = {"boot_id": _boot_id(context, host), "run": context.run, "seconds": seconds, "command": options.command}
+    # It may have to wait for the command of a killed run first.
+    timeout = Exact(2 * seconds + scaled(90))
+    result = host_script.change(
+        context.ssh,
+        host,
+        "power.run_command",
+        request,
+        _CommandResult,
+        failed="the command did not finish",
+        timeout=timeout,
+    )
+    if result.status == 0:
+        return
+    outcome = f"did not end within {seconds} s" if result.status in _TIMED_OUT else f"exited with {result.status}"
+    output = last_words(result.output) or "no output"
+    raise StepError(f"the command {outcome}: {output}", hint=f"see {LOG} on {host.name}")
+
+
 class RunCommand:
     """Run the command of ``--run`` as root."""
 
@@ -82,21 +88,7 @@ class RunCommand:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run it on all hosts in parallel."""
-        how = _options(context.plan)
-
-        def run(host: Host) -> None:
-            words = [_boot_id(context, host), context.run, str(how.command_timeout), how.command]
-            # It may have to wait for that of a killed run first.
-            result = context.ssh.run(
-                host, ["sh", "-c", RUN, "run", *words], timeout=Exact(2 * how.command_timeout + scaled(90))
-            )
-            if result.status != 0:
-                late = f"did not end within {how.command_timeout} s" if result.status in _TIMED_OUT else ""
-                last = last_words(result.out + result.err)
-                why = f"the command {late or f'exited with {result.status}'}: {last or 'no output'}"
-                raise StepError(why, hint=f"see {LOG} on {host.name}")
-
-        return failures_on(hosts, run)
+        return failures_on(hosts, partial(_run_command, context))
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Undo nothing; raises StepError if the node is not Ready any more, so that it stays cordoned."""
@@ -155,9 +147,9 @@ def _reboot(context: StepContext, host: Host) -> None:
     context.note({"intent": "reboot", "host": host.name, "boot_id": old})
     # The connection may end before the response; the next step finds out what happened.
     with suppress(UnreachableError):
-        result = context.ssh.run(host, ["sh", "-c", REBOOT, "reboot", old], timeout=30)
+        result = host_script.run_change(context.ssh, host, "power.reboot", {"boot_id": old}, timeout=30)
         if result.status != 0:
-            why = result.err.strip() or f"exit status {result.status}"
+            why = host_script.cause(result)
             raise StepError(f"it does not reboot: {why}", hint=f"run systemd-inhibit --list on {host.name}")
 
 

@@ -11,16 +11,16 @@ from scaler.gateways.local.store import Binary
 from scaler.gateways.ssh import host_script, large_files
 from scaler.gateways.ssh.large_files import RemoteFile
 from scaler.gateways.timeouts import seconds_for
-from scaler.host.change.etcd.directories import WORK
 from scaler.host.change.etcd.restore import ARCHIVE, PROGRAM_SECONDS, SNAPSHOT, SOURCE
-from scaler.maintenance.restore import replacement as restore_data
+from scaler.host.read.etcd.directories import WORK
+from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.recipe import new_revision
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles, RestoreRecord
 from scaler.model.run_state import RunState
 from scaler.model.versions import parts
 from scaler.plan import etcd_versions
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, must_run
+from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.etcd.bootstrap import end_bootstrap
 from scaler.steps.etcd.health import peer_url
 
@@ -98,7 +98,7 @@ def run_script(
     """Call a function of ``host/change/etcd/restore.py`` for the member on ``host``, with time for ``size_bytes``."""
     request["place"] = member_on(context, host).place
     timeout = _PROGRAMS_PER_SCRIPT * _program_seconds(size_bytes)
-    return host_script.read(
+    return host_script.change(
         context.ssh, host, f"etcd.restore.{function}", request, model, failed=failed, timeout=timeout
     )
 
@@ -123,9 +123,10 @@ def _begin(context: StepContext, host: Host) -> None:
         member, copy = member_on(context, host), _copy_path(context, host, "etcdutl")
         binary = etcdutl_for(context.cluster, host, member)
         _send_file(context, host, context.store.path(binary), copy, context.store.digest(binary))
-        line = 'install -m 755 "$0" "$1.new" && mv "$1.new" "$1" && rm "$0"'
         target = posixpath.join(posixpath.dirname(member.etcd), binary.name)
-        must_run(context, host, ["sh", "-c", line, copy, target], failed=f"{host.name}: {target} cannot be written")
+        request = {"source": copy, "target": target}
+        failed = f"{host.name}: {target} cannot be written"
+        host_script.must_change(context.ssh, host, "files.install_program", request, failed=failed)
 
 
 def _send_file(context: StepContext, host: Host, path: Path, target: str, sha256: str) -> None:
@@ -147,7 +148,10 @@ def _bring_data(context: StepContext, source: Host, host: Host) -> int:
     if restore.snapshot:
         _send_file(context, host, restore.snapshot, _copy_path(context, host, SOURCE), restore.sha256)
         return restore.snapshot.stat().st_size
-    size = run_script(context, source, "read", MemberFiles, failed, content=False).size_bytes
+    request = {"place": member_on(context, source).place, "content": False}
+    size = host_script.read(
+        context.ssh, source, "etcd.restore.read", request, MemberFiles, failed=failed, timeout=PROGRAM_SECONDS
+    ).size_bytes
     if host.name != source.name:
         _begin(context, source)
         archive = run_script(context, source, "pack", _File, failed, size_bytes=size)
@@ -181,7 +185,7 @@ class ProveData(FixedDescription, NoUndo):
         restore, (source,) = restore_of(context), hosts
         members = {name: member_on(context, context.plan.host(name)) for name in restore.members}
         versions = {name: member.version for name, member in members.items()}
-        host = context.plan.host(restore_data.trial_host(versions, source.name))
+        host = context.plan.host(replacement.trial_host(versions, source.name))
         size = _bring_data(context, source, host)
         context.say(f"{host.name}: starting etcd on a copy of the data, {size >> 20} MiB")
         failed = "the data cannot be restored, and no data was replaced"

@@ -115,7 +115,7 @@ def _keep_vip(context: StepContext, hosts: Sequence[Host]) -> None:
             context.postpone(host.name, f"a returning host may take the VIP, so raise Keepalived's priority: {why}")
         elif new != old:
             change = host_files.FileChange(KEEPALIVED_CONFIGURATION, old, new)
-            host_files.replace(context.ssh, host, change, then="systemctl try-reload-or-restart keepalived")
+            host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_KEEPALIVED)
 
 
 class RebuildVip(FixedDescription, NoUndo):

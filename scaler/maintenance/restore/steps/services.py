@@ -8,7 +8,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import etcd_data
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
-from scaler.maintenance.restore import replacement as restore_data
+from scaler.maintenance.restore import replacement
 from scaler.maintenance.restore.steps.api_servers import start_api_server
 from scaler.maintenance.restore.steps.data import PROOFS, PROVE_DATA, STAGE_DATA, restore_of, run_script
 from scaler.maintenance.restore.steps.fence import must_be_silent
@@ -128,11 +128,11 @@ def _newer_source(
     survivors = []
     for name, files in before.items():
         if files.data and (log := stopped[name].log):
-            survivors.append(restore_data.Survivor(name, files.data, log))
+            survivors.append(replacement.Survivor(name, files.data, log))
     own = [
         member for member in survivors if member.cluster == (proof.log.cluster_id, proof.data.uid) and member.is_listed
     ]
-    newest = max(restore_data.sound(own), key=lambda member: member.log.position, default=None)
+    newest = max(replacement.sound(own), key=lambda member: member.log.position, default=None)
     return context.plan.host(newest.name) if newest and newest.log.position > proof.log.position else None
 
 

@@ -9,6 +9,7 @@ from scaler.facts.components import collect
 from scaler.gateways.ssh import host_script, on_each
 from scaler.install import component_files
 from scaler.model.base import Value
+from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import COMPONENTS, project_of
 from scaler.model.versions import parts
 from scaler.steps import units
@@ -51,7 +52,7 @@ def variables(context: StepContext, host: Host, among: Collection[str] = COMPONE
     upgrade = upgrade_in(context.plan)
     own = upgrade.on(host.name)
     return {
-        **{f"{project}_version": version for project, version in upgrade.versions.items()},
+        **{VARIABLES[project]: version for project, version in upgrade.versions.items()},
         **own.variables,
         "overwrite_files": list(own.overwritten),
         "scaler_files": sorted(path for paths in paths_of(context, host, among).values() for path in paths),
@@ -60,7 +61,7 @@ def variables(context: StepContext, host: Host, among: Collection[str] = COMPONE
 
 def _previous(context: StepContext, host: Host, verb: str, **request: object) -> _Kept:
     failed = f"cannot {verb} its previous files"
-    return host_script.read(context.ssh, host, f"upgrade.previous.{verb}", request, _Kept, failed=failed, timeout=300)
+    return host_script.change(context.ssh, host, f"upgrade.previous.{verb}", request, _Kept, failed=failed, timeout=300)
 
 
 def install(context: StepContext, hosts: Sequence[Host], among: Collection[str]) -> Failures:

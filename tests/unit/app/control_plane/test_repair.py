@@ -12,6 +12,7 @@ from scaler.cli.output import outcome, plan_view
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
+from tests.fakes.ssh import returned
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -73,9 +74,9 @@ def test_etcd_servers_are_repaired_without_an_outage(
         machine.files[ENVIRONMENT] = machine.lists[0]
 
     def systemctl(host: Host, argv: list[str], _: str) -> SshResult | None:
-        if argv[-2:] != ["end", "restart"]:
+        if argv[-1] != "units.restart":
             return None
-        return SshResult(0, cluster._start(cluster.machines[host.name], APISERVER, changed=True), "")
+        return returned(error=cluster._start(cluster.machines[host.name], APISERVER, changed=True))
 
     cluster.fakes.ssh.programs.append(systemctl)
     assert add(cluster, name)["failed"] == {}

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.host.change.etcd import restore
-from scaler.host.read.etcd.database import raise_revision
+from scaler.host.change.etcd.data_files import raise_revision
 from tests.fakes import etcd_files
 from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.restore import FIRST_CLUSTER

@@ -60,7 +60,7 @@ class Site:
         return self.live.cluster
 
     def systemctl(self, host: Host, argv: list[str], _: str) -> SshResult | None:
-        if argv == ["systemctl", "poweroff"]:
+        if argv[-1] == "power.shut_down":
             self.shut_down.append(host.name)
             self.live.fakes.ssh.machines[host.name].unreachable = True
             self.servers[host.name].running = self.servers[host.name].ignores

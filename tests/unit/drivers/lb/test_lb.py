@@ -65,8 +65,8 @@ class Hosts:
                 return SshResult(0, f"3: eth1    inet {host.address}/24 scope global eth1", "")
             case ["systemctl", "show", _, "nginx.service"]:
                 return SshResult(0, "ActiveState=active\n", "")
-            case ["systemctl", "reload", unit]:
-                self.reloaded.append((host.name, unit))
+            case [_, "-", "units.reload"]:
+                self.reloaded.append((host.name, request_of(stdin)["unit"]))
                 return SshResult(0, "", "")
             case ["sh", "-c", _, "sh", boolean]:
                 return SshResult(int(boolean not in self.confined), "", "")

@@ -1,9 +1,8 @@
-"""The driver for other people's load balancers, with its shell script on files of this machine."""
+"""The driver for other people's load balancers, with its operations on files of this machine."""
 
 from __future__ import annotations
 
 import json
-import subprocess
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
@@ -12,6 +11,7 @@ from scaler.drivers import lb
 from scaler.gateways.ssh import SshResult
 from tests.fakes import context
 from tests.fakes.context import host
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -37,10 +37,8 @@ class Node:
         self.driver, self.balancer = lb.driver_for("existing-local"), lb.Balancer("w1", W1)
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        del host
-        if argv[0] == "sh":
-            done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
-            return SshResult(done.returncode, done.stdout, done.stderr)
+        if argv[-1] != "balancer.read":
+            return ThisMachine().run(host, argv, stdin=stdin, timeout=timeout)
         files = {str(self.file): self.file.read_bytes().decode("latin-1")}
         self.file.write_bytes(self.file.read_bytes() + self.edit_after_reading)
         program = {"unit": "kube-lb.service", "files": files, "check": [], "reload": self.reload}
@@ -64,7 +62,7 @@ def test_a_master_is_added_drained_and_removed_without_a_trace(node: Node) -> No
     assert node.set_backends(M1) == {}
     assert (node.file.read_bytes(), node.file.stat().st_mode & 0o777) == (KUBE_LB, 0o640)
     assert node.reloads.read_text() == "\n" * 3
-    assert list(node.file.parent.glob(".scaler*")) == []
+    assert list(node.file.parent.glob(".kube-lb*")) == []
     assert not (node.file.parent / "saved").exists()
 
 

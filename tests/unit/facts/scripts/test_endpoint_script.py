@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from scaler.host.change import endpoint as script
+from scaler.host.read.endpoint import read_files
 from scaler.maintenance.endpoint.facts import HostKubeconfigs
 from scaler.plan.endpoint_change import EndpointChange
 from tests.fakes import context
@@ -37,7 +38,7 @@ def move(directory: Path, text: str, *, service: str = "kubelet", master: bool =
     path, records = directory / "kubeconfig", str(directory / "records")
     path.write_bytes(text.encode())
     services = {service: {"unit": f"{service}.service", "started": 1}}
-    found = HostKubeconfigs.model_validate(script.read_files({service: [str(path)]}, records) | {"services": services})
+    found = HostKubeconfigs.model_validate(read_files({service: [str(path)]}, records) | {"services": services})
     edits = [
         each.model_dump() for each in found.edits(context.cluster(directory), MASTER if master else WORKER, CHANGE)
     ]
@@ -45,7 +46,7 @@ def move(directory: Path, text: str, *, service: str = "kubelet", master: bool =
     for _ in range(2):
         script.edit("run", edits, records)
     moved = path.read_bytes().decode()
-    assert script.read_files({}, records)["pending"] == [service] * (moved != text)
+    assert read_files({}, records)["pending"] == [service] * (moved != text)
     script.revert(["run"], "server", records)
     script.clear("pending", records)
     assert (path.read_bytes().decode(), (directory / "records").exists()) == (text, False)

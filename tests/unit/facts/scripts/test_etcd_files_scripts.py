@@ -11,8 +11,9 @@ import pytest
 
 from scaler.errors import IntegrityError
 from scaler.facts import snapshots
-from scaler.host.read.etcd.database import raise_revision, summarize
-from scaler.host.read.etcd.log import commit_all, known_to_raft, read_log
+from scaler.host.change.etcd.data_files import commit_all, raise_revision
+from scaler.host.read.etcd.database import summarize
+from scaler.host.read.etcd.log import known_to_raft, read_log
 from scaler.model.etcd_data import DataSummary
 from tests.fakes import etcd_files
 from tests.fakes.etcd_files import PAGE, message, write_log

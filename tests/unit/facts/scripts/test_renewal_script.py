@@ -12,7 +12,7 @@ import pytest
 from scaler_edits import Written  # type: ignore[import-not-found]
 
 from scaler.gateways.ssh import host_script
-from scaler.host.change import renewal
+from scaler.host.change import renewal, units
 from scaler.host.read.certificates import fingerprint
 from scaler.pki.certificates import new_ca
 from tests.fakes.context import host
@@ -42,7 +42,7 @@ def test_only_the_certificate_changes_and_a_restore_gives_the_same_bytes(tmp_pat
     os.chown(path, *owner)
     request = {"run": "a", "paths": [str(path)], "renewed": RENEWED, "records": records}
     for _ in range(2):
-        assert host_script.run(ThisMachine(()), host("m1", 1), "renewal.replace", request).err == ""
+        assert host_script.run_change(ThisMachine(()), host("m1", 1), "renewal.replace", request).err == ""
     found = path.stat()
     assert (path.read_bytes(), found.st_mode & 0o777, (found.st_uid, found.st_gid)) == (content(NEW), 0o640, owner)
     assert (renewal.restore(["b"], 0, records), path.read_bytes()) == ({"expired": []}, content(NEW))
@@ -85,6 +85,6 @@ def test_a_process_that_delays_its_end_is_killed_and_a_failed_start_is_reported(
         (tmp_path / "systemctl").write_text(script)
         (tmp_path / "systemctl").chmod(0o755)
         monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-        monkeypatch.setattr(renewal, "GRACE_SECONDS", 0)
-        assert renewal.restart("kubelet", "kubelet.service") == {"error": "failed"}
+        monkeypatch.setattr(units, "GRACE_SECONDS", 0)
+        assert units.restart("kubelet", "kubelet.service") == {"error": "failed"}
         assert process.wait() == -9

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.local import digests
-from scaler.gateways.local.digests import BLOCK, digest_of
+from scaler.host import digests
+from scaler.host.digests import BLOCK, digest_of
 
 if TYPE_CHECKING:
     from pathlib import Path

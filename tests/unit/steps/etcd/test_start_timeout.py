@@ -10,7 +10,7 @@ import pytest
 from scaler.errors import StepError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.ssh import SshResult
-from scaler.host.change.etcd import start
+from scaler.host.read.etcd import start
 from scaler.steps import units
 from tests.fakes.control_plane import ETCD, FakeControlPlane
 
@@ -30,9 +30,9 @@ def slow_member(directory: Path, database_bytes: int) -> FakeControlPlane:
 
     def systemd(_host: Host, argv: list[str], _stdin: str) -> SshResult | None:
         error = "a timeout was exceeded" if machine.extended_start < 300 else ""
-        if "renewal.restart" in argv:
+        if "units.restart" in argv:
             return SshResult(0, json.dumps({"error": error}), "")
-        return SshResult(int(bool(error)), "", error) if units.START in argv else None
+        return SshResult(int(bool(error)), "", error) if "units.start" in argv else None
 
     plane.fakes.ssh.programs.insert(0, systemd)
     return plane

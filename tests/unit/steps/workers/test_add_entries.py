@@ -1,19 +1,18 @@
 from __future__ import annotations
 
-import base64
 from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.ssh import SshResult
 from scaler.plan.plan import NodeEntries
 from scaler.steps.workers.entries import ADD_ENTRIES
 from tests.fakes.context import Fakes, host
-from tests.fakes.ssh import FakeMachine
+from tests.fakes.ssh import FakeMachine, request_of, returned
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from scaler.gateways.ssh import SshResult
     from scaler.model.inventory import Host
 
 M2, M3 = host("m2", 2), host("m3", 3)
@@ -31,9 +30,10 @@ def test_new_masters_resolve_each_other_and_the_old_one_resolves_them(
     files = dict.fromkeys(("m1", "m2", "m3"), b"127.0.0.1 localhost\n")
 
     def hosts_file(on: Host, argv: list[str], stdin: str) -> SshResult:
-        if "replace" in argv:
-            files[on.name] = base64.b64decode(stdin)
-        return SshResult(0, base64.b64encode(files[on.name]).decode(), "")
+        if "configuration.replace" in argv:
+            files[on.name] = request_of(stdin)["text"].encode()
+            return returned()
+        return returned(text=files[on.name].decode())
 
     fakes.ssh.programs.append(hosts_file)
     for batch in batches:

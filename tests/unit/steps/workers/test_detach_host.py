@@ -20,6 +20,7 @@ from scaler.plan.plan import NodeEntries
 from scaler.steps.workers import reset_hosts, stop_kubelets
 from tests.fakes.context import hosts
 from tests.fakes.leaving import leaving
+from tests.fakes.ssh import request_of, returned
 from tests.messages import naming
 from tests.unit.install.reference.workers import model_of, worker
 
@@ -234,7 +235,9 @@ def test_what_keeps_an_etcd_member_from_joining_again_is_listed(
     fakes.context.installer = choose(settings)
     fakes.context.plan = fakes.context.plan.model_copy(update={"removes_from": "etcd"})
     fakes.ssh.programs.append(
-        lambda _host, argv, _: SshResult(0, "\n".join(sorted(existing & {*argv})), "") if "left" in argv else None
+        lambda _host, argv, stdin: (
+            returned(paths=sorted(existing & {*request_of(stdin)["paths"]})) if "paths.read_occupied" in argv else None
+        )
     )
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}

@@ -1,1 +1,0 @@
-../../scaler/gateways/local/digests.py
