@@ -83,7 +83,7 @@ class NamedHosts:
 
     def _of_command(self, confirm_and_run: Any) -> Any:
         def observing(change: Change, *more: Any) -> Any:
-            self._command = change.command
+            self._command = change.report
             try:
                 return confirm_and_run(change, *more)
             finally:

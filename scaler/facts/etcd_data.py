@@ -12,6 +12,7 @@ from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.etcd import etcdctl_argv
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import seconds_for
+from scaler.host.unit_files import ParsedUnit, parse_unit
 from scaler.model.base import Value
 from scaler.model.etcd_data import DataSummary, LogEnd, MemberFiles
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host, Settings
 
-_SCRIPT = re.compile(r"(?m)^ExecStart=.*?(/\S+\.sh)\b")
+_SCRIPT = re.compile(r"/\S+\.sh\b")
 # etcd's default for quota-backend-bytes.
 QUOTA_BYTES = 2 << 30
 # A restored cluster writes at once: Leases, Nodes and Events.
@@ -86,7 +87,7 @@ def read_installed(ssh: Ssh, host: Host) -> InstalledComponents:
             *(file.path for file in unit.files),
             *unit.environment,
             *unit.configs,
-            *(path for file in unit.files for path in _SCRIPT.findall(file.text)),
+            *_SCRIPT.findall(_parse(unit).value("ExecStart")),
         )
         for name, unit in units.items()
     }
@@ -96,11 +97,16 @@ def read_installed(ssh: Ssh, host: Host) -> InstalledComponents:
     return InstalledComponents(member, files, running, encryption_config)
 
 
+def _parse(unit: collect.Unit) -> ParsedUnit:
+    return parse_unit(*(file.text for file in unit.files))
+
+
 def _started_by(unit: collect.Unit) -> tuple[str, Component | None]:
     """Return program and settings; none if the unit starts a script, and no process shows what that script starts."""
-    program, _ = unit_files.program(unit_files.resolve_command(unit.files, unit.environment).words)
+    command = unit_files.resolve_command(unit.files, unit.environment)
+    program, _ = unit_files.program(command.words)
     files = unit.files
-    if posixpath.basename(program) != unit.component:
+    if posixpath.basename(program) != unit.component or (command.depends_on_shell and unit.argv):
         if not unit.argv:
             return "", None
         program, files = unit.argv[0], ()
@@ -119,24 +125,21 @@ def _member(unit: collect.Unit) -> InstalledMember | None:
     program, etcd = _started_by(unit)
     if etcd is None:
         return None
-
-    def of_service(name: str, default: str) -> str:
-        found = re.findall(rf"(?m)^\s*{name}\s*=\s*-?(\S*)", "\n".join(file.text for file in unit.files))
-        return found[-1] if found and found[-1] else default
+    service = _parse(unit)
 
     def setting(name: str) -> str:
         found = etcd.etcd_setting(name)
         return found.value if found else ""
 
     def directory(path: str) -> str:
-        return path and posixpath.normpath(posixpath.join(of_service("WorkingDirectory", "/"), path))
+        return path and posixpath.normpath(posixpath.join(service.working_directory(), path))
 
     data, wal = directory(setting("data-dir") or f"{setting('name') or 'default'}.etcd"), directory(setting("wal-dir"))
     force = etcd.etcd_setting("force-new-cluster")
     return InstalledMember(
         etcd=program,
         version=unit.version,
-        user=of_service("User", "root"),
+        user=service.value("User") or "root",
         data=data,
         wal="" if wal == f"{data}/member/wal" else wal,
         peer_urls=setting("initial-advertise-peer-urls"),

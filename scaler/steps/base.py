@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError, StepError, UnreachableError
@@ -85,7 +86,8 @@ class StepContext(RunContext):
 
     def roster(self) -> Roster:
         """Return the members that the inventory has now."""
-        masters, etcd = (tuple(host.name for host in group) for group in (self.cluster.masters, self.cluster.etcd))
+        masters = tuple(host.name for host in self.cluster.masters)
+        etcd = tuple(host.name for host in self.cluster.etcd)
         return Roster(masters=masters, etcd=etcd, workers=len(self.cluster.working()))
 
     def finish(self) -> None:
@@ -98,8 +100,12 @@ class StepContext(RunContext):
         """Return the minimum clock difference, in seconds, between this machine and the first host that responds."""
         for host in (*self.masters, *self.plan.hosts):
             with suppress(UnreachableError):
-                return difference(self.clock, lambda: float(self.ssh.run(host, ["date", "+%s.%N"]).out))  # noqa: B023
+                return difference(self.clock, partial(self._read_time, host))
         raise UnreachableError("no host reports its time", hint="check the network and sshd")
+
+    def _read_time(self, host: Host) -> float:
+        """Return the Unix time on ``host``."""
+        return float(self.ssh.run(host, ["date", "+%s.%N"]).out)
 
     def secrets(self, host: str) -> Path:
         """Return the private directory for ``host``'s credentials; it is deleted when the run ends."""
@@ -125,7 +131,8 @@ class StepContext(RunContext):
 
 def failures_on(hosts: Iterable[Host], work: Callable[[Host], None]) -> Failures:
     """Run ``work`` for all ``hosts`` in parallel; return the error, with its hint, of each host on which it failed."""
-    return {name: e.with_hint for name, e in on_each(hosts, work).items() if e}
+    errors = on_each(hosts, work)
+    return {name: error.with_hint for name, error in errors.items() if error}
 
 
 def must_run(context: StepContext, host: Host, argv: Sequence[str], *, failed: str, timeout: float = 60) -> str:
@@ -157,49 +164,73 @@ def run_playbook(
     host's last run. If the connection to a host is lost, scaler waits for the host and runs the playbook there again: a
     task that is still running is not started a second time, its result is collected.
     """
-    settings = context.cluster.settings
-    hosts = list(hosts)
-    merged = {
-        host.name: {
-            **context.cluster.variables_of(host),
-            "kubernetes_arch": settings.for_host(host).kubernetes_arch,
-            **host_variables.get(host.name, {}),
-        }
-        for host in hosts
+    pending = list(hosts)
+    variables_by_host = {
+        host.name: _inventory_variables(context, host) | host_variables.get(host.name, {}) for host in pending
     }
-    variables: dict[str, Any] = {
-        # Ansible would evaluate Jinja in the annotations of verify_pods, and in the arguments of hooks.
-        **settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"}),
-        "scaler_store": str(context.store.root),
-        "scaler_operation": f"{context.run}-{secrets.token_hex(4)}",
-    }
+    variables = _play_variables(context)
     failures: Failures = {}
     for _ in range(PLAYS):
-        done = context.playbooks.run(
-            playbook, hosts, variables, group=group, host_variables=merged, progress=context.say, check=check
+        host_runs = context.playbooks.run(
+            playbook,
+            pending,
+            variables,
+            group=group,
+            host_variables=variables_by_host,
+            progress=context.say,
+            check=check,
         )
-        _measure(context, done)
+        _count_payload_bytes(context, host_runs)
         if not check:
-            _report_notices(context, done)
+            _report_notices(context, host_runs)
         if results is not None:
-            results |= done
-        failures = {name: why for name, why in failures.items() if name not in done}
-        failures |= {name: result.failure for name, result in done.items() if result.failure}
-        context.answered |= {name for name, result in done.items() if not result.lost}
-        lost = [host for host in hosts if done[host.name].lost and host.name in context.answered]
-        for host in lost:
-            context.say(f"lost connection to {host.name}; retrying for {settings.reconnect_seconds} s")
-        reconnected = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
-        failures |= {name: e.with_hint for name, e in reconnected.items() if isinstance(e, HostKeyError)}
-        hosts = [host for host in lost if not isinstance(reconnected[host.name], ScalerError)]
-        if not hosts:
+            results |= host_runs
+        for name, host_run in host_runs.items():
+            # Only the last run on a host counts.
+            failures.pop(name, None)
+            if host_run.failure:
+                failures[name] = host_run.failure
+            if not host_run.lost:
+                context.answered.add(name)
+        lost = [host for host in pending if host_runs[host.name].lost and host.name in context.answered]
+        pending, key_failures = _reconnect(context, lost)
+        failures |= key_failures
+        if not pending:
             break
     return failures
 
 
-def _measure(context: StepContext, done: dict[str, HostRun]) -> None:
-    for result in done.values():
-        for task in result.results.values():
+def _inventory_variables(context: StepContext, host: Host) -> dict[str, Any]:
+    """Return the variables of ``host`` in the inventory, with its architecture."""
+    arch = context.cluster.settings.for_host(host).kubernetes_arch
+    return {**context.cluster.variables_of(host), "kubernetes_arch": arch}
+
+
+def _play_variables(context: StepContext) -> dict[str, Any]:
+    """Return the variables for all hosts: the cluster's settings, and a name by which hosts know a repeated play."""
+    # Ansible would evaluate Jinja in the annotations of verify_pods, and in the arguments of hooks.
+    settings = context.cluster.settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"})
+    return {
+        **settings,
+        "scaler_store": str(context.store.root),
+        "scaler_operation": f"{context.run}-{secrets.token_hex(4)}",
+    }
+
+
+def _reconnect(context: StepContext, lost: Sequence[Host]) -> tuple[list[Host], Failures]:
+    """Wait for the ``lost`` hosts; return the hosts that answer again, and a failure for each changed host key."""
+    for host in lost:
+        context.say(f"lost connection to {host.name}; retrying for {context.cluster.settings.reconnect_seconds} s")
+    responses = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
+    reconnected = [host for host in lost if not isinstance(responses[host.name], ScalerError)]
+    key_failures = {name: error.with_hint for name, error in responses.items() if isinstance(error, HostKeyError)}
+    return reconnected, key_failures
+
+
+def _count_payload_bytes(context: StepContext, host_runs: dict[str, HostRun]) -> None:
+    """Add the bytes that a playbook's tasks have sent to the run's measures."""
+    for host_run in host_runs.values():
+        for task in host_run.results.values():
             add_measure(context, "payload_bytes", task.get("payload_bytes", 0))
 
 
@@ -208,10 +239,11 @@ def add_measure(context: StepContext, name: str, amount: int) -> None:
     context.measures[name] = context.measures.get(name, 0) + amount
 
 
-def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:
-    for name, result in done.items():
-        for task in result.results.values():
+def _report_notices(context: StepContext, host_runs: dict[str, HostRun]) -> None:
+    """Show the notices of a playbook's tasks as warnings, and record the leftovers that a reset reports."""
+    for name, host_run in host_runs.items():
+        for task in host_run.results.values():
             for notice in task.get("notices", ()):
                 context.warn(f"{name}: {notice}")
-            if stays := task.get("stays"):
-                context.measures.setdefault("left_on_hosts", {})[name] = stays
+            if leftovers := task.get("stays"):
+                context.measures.setdefault("left_on_hosts", {})[name] = leftovers

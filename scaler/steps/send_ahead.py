@@ -18,7 +18,7 @@ from scaler.gateways.ssh import host_script
 from scaler.install.installer import node_installer
 from scaler.install.transfer import Transfer
 from scaler.model.run_state import RunState
-from scaler.steps.base import add_measure, run_playbook
+from scaler.steps.base import add_measure, run_playbook, without
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -35,36 +35,45 @@ SEND_LOCKS = RunState[dict[str, str]](lambda _: {})
 
 
 def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_node: bool = True) -> None:
-    """Start to bring their ``files`` to ``hosts``, unless that was done; a worker may have those ``of_node``."""
+    """Start to send their ``files`` to ``hosts``, in one thread per architecture; skip hosts that have a transfer.
 
-    def send(alike: Sequence[Host], arch: str) -> None:
-        worker = context.cluster.hosts().get(context.plan.file_sources.get(arch, "")) if of_node else None
-        transfer = Transfer(
-            context.ssh,
-            context.cluster.settings,
-            files(alike[0]),
-            context.say_in_any_step,
-            beside_etcd=of_node and (context.is_master(alike[0]) or alike[0] in context.cluster.etcd),
-        )
-        for warning in transfer.run(alike, worker):
-            context.warn(warning)
-        add_measure(context, "payload_bytes", transfer.sent.done)
-        add_measure(context, "downloaded_bytes", transfer.downloaded.done)
+    ``of_node`` means that they are a node's files, which a running worker can serve.
+    """
 
-    def send_and_unlock(alike: Sequence[Host], arch: str, descriptor: int) -> None:
-        with os.fdopen(descriptor):
-            if error := catch_error(lambda: send(alike, arch)):
+    def send_and_unlock(targets: Sequence[Host], arch: str, lock_descriptor: int) -> None:
+        # Closing the file releases the lock for which the installation waits.
+        with os.fdopen(lock_descriptor):
+            error = catch_error(lambda: _send(context, targets, arch, files, of_node=of_node))
+            if error:
                 context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
 
-    by_arch: dict[str, list[Host]] = {}
-    for host in hosts:
-        if host.name not in context[SEND_LOCKS]:
-            by_arch.setdefault(context.cluster.settings.for_host(host).kubernetes_arch, []).append(host)
-    for arch, alike in by_arch.items():
-        descriptor, lock = tempfile.mkstemp(prefix="sending-", dir=context.scratch)
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        context[SEND_LOCKS] |= {host.name: lock for host in alike}
-        threading.Thread(target=send_and_unlock, args=(alike, arch, descriptor), daemon=True).start()
+    hosts_by_arch: dict[str, list[Host]] = {}
+    for host in without(hosts, context[SEND_LOCKS]):
+        arch = context.cluster.settings.for_host(host).kubernetes_arch
+        hosts_by_arch.setdefault(arch, []).append(host)
+    for arch, targets in hosts_by_arch.items():
+        lock_descriptor, lock_path = tempfile.mkstemp(prefix="sending-", dir=context.scratch)
+        fcntl.flock(lock_descriptor, fcntl.LOCK_EX)
+        context[SEND_LOCKS] |= {host.name: lock_path for host in targets}
+        threading.Thread(target=send_and_unlock, args=(targets, arch, lock_descriptor), daemon=True).start()
+
+
+def _send(context: StepContext, hosts: Sequence[Host], arch: str, files: FilesOf, *, of_node: bool) -> None:
+    """Send the same files to ``hosts`` of one architecture; a node's files may come from a worker in the plan."""
+    first_host = hosts[0]
+    source_worker = None
+    beside_etcd = False
+    if of_node:
+        source_name = context.plan.file_sources.get(arch, "")
+        source_worker = context.cluster.hosts().get(source_name)
+        beside_etcd = context.is_master(first_host) or first_host in context.cluster.etcd
+    transfer = Transfer(
+        context.ssh, context.cluster.settings, files(first_host), context.say_in_any_step, beside_etcd=beside_etcd
+    )
+    for warning in transfer.run(hosts, source_worker):
+        context.warn(warning)
+    add_measure(context, "payload_bytes", transfer.sent.done)
+    add_measure(context, "downloaded_bytes", transfer.downloaded.done)
 
 
 def start_for_nodes(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -76,8 +85,13 @@ def install(
     context: StepContext, playbook: str, group: str, hosts: Sequence[Host], variables: dict[str, dict[str, Any]]
 ) -> Failures:
     """Run ``playbook``, which renders its files while the binaries are on their way, and then waits for them."""
-    own = {h.name: variables[h.name] | {"scaler_sending": context[SEND_LOCKS].get(h.name, "")} for h in hosts}
-    failures = run_playbook(context, playbook, group, hosts, own) if hosts else {}
+    if not hosts:
+        return {}
+    host_variables = {}
+    for host in hosts:
+        lock_path = context[SEND_LOCKS].get(host.name, "")
+        host_variables[host.name] = variables[host.name] | {"scaler_sending": lock_path}
+    failures = run_playbook(context, playbook, group, hosts, host_variables)
     finish(context, hosts)
     return failures
 

@@ -15,6 +15,7 @@ from scaler.host.common import (
     processes,
     read_text,
 )
+from scaler.host.unit_files import parse_unit
 
 RUNTIMES = ("containerd", "crio", "dockerd", "cri-dockerd")
 STARTED_BY = ("WantedBy", "RequiredBy", "BoundBy", "TriggeredBy")
@@ -53,7 +54,8 @@ def swap_units() -> List[str]:
 def swaps() -> Iterator[str]:
     """Yield the files, fstab entries and units that turn swap on at boot; nothing if a unit runs ``swapoff -a``."""
     for path in (*glob.glob("/etc/systemd/system/*.wants/*"), *glob.glob("/etc/systemd/system/kubelet.service.d/*")):
-        if any(re.match(r"ExecStart(Pre)?=.*swapoff +(-a|--all)", line) for line in lines(path)):
+        commands = parse_unit(read_text(path)).values("ExecStartPre", "ExecStart")
+        if any(re.search(r"swapoff +(-a|--all)", command) for command in commands):
             return
     yield from zram_settings()
     for words in [] if is_masked("swap.target") else map(str.split, lines("/etc/fstab")):

@@ -14,6 +14,7 @@ from scaler.host.common import (
     read_text,
 )
 from scaler.host.read.records import written_entries
+from scaler.host.unit_files import parse_unit
 
 FIREWALLD = ("/etc/firewalld", "/usr/lib/firewalld")
 
@@ -113,8 +114,7 @@ def networkd_deletes_routes() -> bool:
     if not os.path.exists("/run/systemd/netif/state"):
         return False
     configuration = query("systemd-analyze", "cat-config", "systemd/networkd.conf")
-    values = re.findall(r"(?m)^\s*ManageForeignRoutes\s*=\s*(\w+)", configuration)
-    return not values or values[-1].lower() not in ("no", "false", "off", "0")
+    return parse_unit(configuration).value("ManageForeignRoutes").lower() not in ("no", "false", "off", "0")
 
 
 def may_be_edited(paths: Iterable[str]) -> bool:

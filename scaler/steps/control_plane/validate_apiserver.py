@@ -43,9 +43,10 @@ class ApiserverValidated(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the API servers and test them, in parallel."""
-        send_ahead.start_for_nodes(context, [host for host in hosts if _becomes_node(context, host)])
-        lists = {host.name: other_members(context, host) for host in hosts}
-        failures = install_hosts(context, hosts, [APISERVER], etcd_servers=lists)
+        new_nodes = [host for host in hosts if _becomes_node(context, host)]
+        send_ahead.start_for_nodes(context, new_nodes)
+        etcd_servers = {host.name: other_members(context, host) for host in hosts}
+        failures = install_hosts(context, hosts, [APISERVER], etcd_servers=etcd_servers)
 
         def test(host: Host) -> None:
             must_be_ready(context, host)
@@ -63,7 +64,7 @@ class ApiserverValidated(FixedDescription):
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Stop it with SIGTERM, so that it removes its address from the Service ``kubernetes`` itself."""
+        """Stop the API server with SIGTERM, so that it removes its address from the Service ``kubernetes`` itself."""
         failed = f"{host.name}: its API server does not stop"
         host_script.must_change(context.ssh, host, "units.stop", {"units": [APISERVER]}, failed=failed, timeout=120)
         if _becomes_node(context, host):
@@ -75,7 +76,10 @@ def _becomes_node(context: StepContext, host: Host) -> bool:
 
 
 def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
-    installer, ca = context.installer.masters, ca_of(context)
+    """Raise StepError unless the API server of ``host`` is ready under each name that its certificate must have."""
+    installer = context.installer.masters
+    ca = ca_of(context)
+    # A wildcard is tested with one name that it matches.
     names = [name.replace("*", "scaler") for name in installer.api_server_names(context.cluster, host)]
     requests = [https.Request(address=host.address, port=lb.API_SERVER_PORT, name=name, ca=ca) for name in names]
     for name, response in zip(names, https.send(context.ssh, host, requests), strict=True):
@@ -84,13 +88,17 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
 
 
 def _must_be_reachable(context: StepContext, host: Host, new: Sequence[Host]) -> None:
-    """Connect to it from each present and ``new`` master and each load balancer, except those on workers."""
+    """Connect to the API server of ``host`` from each present and ``new`` master, and from each load balancer."""
     driver = lb.driver_for(context.cluster.settings.loadbalancer)
-    balancers = [] if driver.everywhere else [b.host for b in serving_balancers(context) if b.host]
-    everyone = {each.name: each for each in (*context.masters, *new, *balancers) if each.name != host.name}
+    clients = [*context.masters, *new]
+    # Load balancers that run on every worker are not tested.
+    if not driver.everywhere:
+        clients += [balancer.host for balancer in serving_balancers(context) if balancer.host]
+    other_hosts = {client.name: client for client in clients if client.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
-    for other in everyone.values():
-        if error := context.installer.masters.readyz_error(https.send(context.ssh, other, [request])[0]):
+    for other in other_hosts.values():
+        response = https.send(context.ssh, other, [request])[0]
+        if error := context.installer.masters.readyz_error(response):
             raise StepError(
                 f"{other.name} does not reach the API server of {host.name}: {error}",
                 hint=f"check firewalls for {host.address}:{lb.API_SERVER_PORT}",
@@ -100,15 +108,15 @@ def _must_be_reachable(context: StepContext, host: Host, new: Sequence[Host]) ->
 def must_read_and_write(context: StepContext, host: Host) -> None:
     """Create a ConfigMap through the API server of ``host``, read it through the load balancer, and delete it."""
     name = f"scaler-write-{context.run}-{host.name}"
-    own = client_for(context, host)
+    direct_client = client_for(context, host)
     config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": NAMESPACE}}
     try:
-        own.create([config_map])
+        direct_client.create([config_map])
         try:
             if not context.kube.find(resources.CONFIG_MAPS, name, namespace=NAMESPACE):
                 raise StepError(f"a ConfigMap that was created through {host.name} is not found through api_endpoint")
         finally:
-            own.delete(resources.CONFIG_MAPS, [name], namespace=NAMESPACE)
+            direct_client.delete(resources.CONFIG_MAPS, [name], namespace=NAMESPACE)
     except ScalerError as e:
         raise StepError(f"{host.name}: its API server does not read and write: {e.message}") from e
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def block(ssh: Ssh, host: Host, addresses: Iterable[str]) -> None:
-    """Let etcd and the API server on ``host`` accept no connection from exactly ``addresses``."""
+    """Block connections from ``addresses`` to etcd and the API server on ``host``; unblock all other addresses."""
     failed = "the rules against the fenced hosts cannot be set"
     host_script.change(ssh, host, "etcd.fence.block", {"addresses": sorted(addresses)}, Value, failed=failed)
 
@@ -32,17 +32,21 @@ class UpdateFence(FixedDescription):
     description = ("Lift the fence for the host's address on all masters and members, and in fenced.txt.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Set the rules, then write the file."""
-        cluster, reused = context.cluster, {host.address for host in hosts}
-        remaining = {address: name for address, name in fenced.read(cluster).items() if address not in reused}
-        new = hosts if context.plan.adds_to in {"masters", "etcd"} else ()
-        serving = context.plan.reachable((*cluster.masters, *cluster.etcd, *new))
-        results = on_each(serving, lambda host: block(context.ssh, host, remaining))
-        for name, error in ((name, error) for name, error in results.items() if error):
-            if new or not isinstance(error, UnreachableError):
+        """Stop blocking the addresses of ``hosts`` on the control plane, then delete them from fenced.txt."""
+        cluster = context.cluster
+        reused = {host.address for host in hosts}
+        still_fenced = {address: name for address, name in fenced.read(cluster).items() if address not in reused}
+        new_members = hosts if context.plan.adds_to in {"masters", "etcd"} else ()
+        control_plane = context.plan.reachable((*cluster.masters, *cluster.etcd, *new_members))
+        errors = on_each(control_plane, lambda host: block(context.ssh, host, still_fenced))
+        for name, error in errors.items():
+            if not error:
+                continue
+            # Only workers may join while a host of the control plane is unreachable.
+            if new_members or not isinstance(error, UnreachableError):
                 raise error
             context.postpone(name, f"it still blocks {', '.join(reused)}; delete that from scaler-fence.service there")
-        fenced.write(cluster, remaining)
+        fenced.write(cluster, still_fenced)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -53,7 +57,8 @@ class UpdateFence(FixedDescription):
 def delete_rules(context: StepContext, hosts: Sequence[Host]) -> None:
     """Delete the rules on ``hosts``, which leave the control plane."""
     if fenced.path_of(context.cluster).exists():
-        for error in filter(None, on_each(hosts, lambda host: block(context.ssh, host, ())).values()):
+        errors = on_each(hosts, lambda host: block(context.ssh, host, ()))
+        for error in filter(None, errors.values()):
             context.warn(error.message)
 
 

@@ -105,11 +105,15 @@ def initial_cluster(members: tuple[Member, ...], name: str, peer_url: str) -> st
     It has every peer URL of every member that has started, and that of the new member with its name, which the member
     list does not have yet.
     """
-    others = [f"{m.name}={url}" for m in members if m.name and peer_url not in m.peer_urls for url in m.peer_urls]
-    return ",".join([*others, f"{name}={peer_url}"])
+    entries = []
+    for member in members:
+        if member.name and peer_url not in member.peer_urls:
+            entries += [f"{member.name}={url}" for url in member.peer_urls]
+    return ",".join([*entries, f"{name}={peer_url}"])
 
 
 def _must_not_vote(member: Member | None) -> None:
+    """Raise StepError if ``member`` is a voting member."""
     if member and not member.learner:
         raise StepError(f"{member.called} is a voting member; no change of etcd is rolled back")
 
@@ -126,16 +130,20 @@ def _remove_learner(context: StepContext, url: str) -> str:
 
 
 def _find_member(context: StepContext, url: str) -> Member | None:
-    return next((m for m in context.etcd.members() if url in m.peer_urls), None)
+    """Return etcd's member with the peer URL ``url``, if there is one."""
+    return next((member for member in context.etcd.members() if url in member.peer_urls), None)
 
 
 def _add_learner(context: StepContext, url: str) -> Member:
+    """Request a learner with the peer URL ``url`` until etcd lists it; return the new member."""
+
     def attempt() -> str:
         why = "etcd accepted the request, but does not list it"
         try:
             context.etcd.add_learner(url)
         except ScalerError as e:
             why = e.message or e.kind
+        # The member list decides: a request whose response was lost may have succeeded.
         return "" if _find_member(context, url) else why
 
     if why := converge(context.clock, attempt, timeout=ADD_SECONDS):
@@ -177,6 +185,7 @@ class StartLearner(NoUndo):
 
 
 def _why_unstarted(context: StepContext, host: Host) -> str:
+    """Return why the member of ``host`` does not count as started; empty once etcd lists its name."""
     member = _find_member(context, peer_url(host))
     if member is None:
         return "it is no longer in etcd's list"

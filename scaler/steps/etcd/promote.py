@@ -38,7 +38,8 @@ SAMPLES = 3
 EVERY = 0.5
 # A learner that does not answer yet may write TIMES the database's size plus MORE_BYTES: etcd sends again what was not
 # acknowledged in time, but not forever.
-TIMES, MORE_BYTES = 20, 1 << 30
+TIMES = 20
+MORE_BYTES = 1 << 30
 PROMOTE_SECONDS = 60.0
 
 
@@ -86,12 +87,16 @@ class _CatchUp:
         self._context = context
         self._host = host
         self._url = health.peer_url(host)
+        # When the learner last applied entries or wrote data.
         self._progress_at = context.clock.monotonic()
-        self._written = 0
+        self._written_bytes = 0
+        # Extra time without progress, in which the learner loads its database.
         self._loading_seconds = 0
+        # The learner's applied index, and the leader's index and term; -1 before the first sample.
         self._applied = -1
         self._leader_index = -1
         self._term = -1
+        # In how many samples in a row the learner was close to the leader.
         self._close_samples = 0
 
     def is_behind(self) -> bool:
@@ -101,7 +106,8 @@ class _CatchUp:
         except StepError:
             raise
         except ScalerError as e:
-            self._close_samples, why = 0, e.message
+            self._close_samples = 0
+            why = e.message
         stall = self._context.cluster.settings.etcd_stall_seconds + self._loading_seconds
         if self._context.clock.monotonic() - self._progress_at > stall:
             raise StepError(
@@ -118,35 +124,55 @@ class _CatchUp:
         if not member.learner:
             self._close_samples = SAMPLES
             return ""
-        leader, own = state.leader, state.status.get(member.id)
-        if leader is None or own is None:
+        leader = state.leader
+        if leader is None:
             self._close_samples = 0
-            return "etcd has no leader" if leader is None else self._check_writes(state.status[leader.id].db_size)
-        theirs = state.status[leader.id]
-        if self._term not in {-1, theirs.header.raft_term}:
-            self._context.say(f"etcd has a new leader, {leader.called} (term {theirs.header.raft_term})")
-            self._context.note({"leader": leader.hex, "term": theirs.header.raft_term})
-        self._term = theirs.header.raft_term
-        if own.applied > self._applied:
-            self._applied, self._progress_at = own.applied, self._context.clock.monotonic()
-        behind = theirs.raft_index - own.applied
-        one_second = (theirs.raft_index - self._leader_index) / EVERY if self._leader_index >= 0 else 0
-        self._leader_index = theirs.raft_index
-        near = behind <= max(MAX_LAG, one_second)
-        self._close_samples = self._close_samples + 1 if near else 0
-        self._context.say(f"{self._host.name}: {max(behind, 0)} raft entries behind {leader.called}")
-        return f"{behind} entries behind the leader"
+            return "etcd has no leader"
+        leader_status = state.status[leader.id]
+        learner_status = state.status.get(member.id)
+        if learner_status is None:
+            self._close_samples = 0
+            self._track_disk_writes(leader_status.db_size)
+            return "the learner does not answer"
+        self._track_term(leader, leader_status.header.raft_term)
+        lag = self._track_lag(leader_status.raft_index, learner_status.applied)
+        self._context.say(f"{self._host.name}: {max(lag, 0)} raft entries behind {leader.called}")
+        return f"{lag} entries behind the leader"
 
-    def _check_writes(self, size: int) -> str:
-        """Check whether a learner that does not answer yet writes data to disk; the database has ``size`` bytes."""
+    def _track_term(self, leader: Member, term: int) -> None:
+        """Report a new leader if the raft term has changed since the last sample."""
+        is_first_sample = self._term < 0
+        if not is_first_sample and term != self._term:
+            self._context.say(f"etcd has a new leader, {leader.called} (term {term})")
+            self._context.note({"leader": leader.hex, "term": term})
+        self._term = term
+
+    def _track_lag(self, leader_index: int, applied_index: int) -> int:
+        """Record the learner's progress, and whether it is close to the leader; return how many entries it lacks."""
+        if applied_index > self._applied:
+            self._applied = applied_index
+            self._progress_at = self._context.clock.monotonic()
+        is_first_sample = self._leader_index < 0
+        entries_per_second = 0 if is_first_sample else (leader_index - self._leader_index) / EVERY
+        self._leader_index = leader_index
+        lag = leader_index - applied_index
+        if lag <= max(MAX_LAG, entries_per_second):
+            self._close_samples += 1
+        else:
+            self._close_samples = 0
+        return lag
+
+    def _track_disk_writes(self, database_bytes: int) -> None:
+        """Record progress if a learner that does not answer yet has written more data to disk."""
         written = _read_stored_bytes(self._context, self._host)
+        plausible_bytes = TIMES * database_bytes + MORE_BYTES
         # Only a new maximum is progress: an etcd that crashes and starts again and again makes none.
-        if self._written < written <= TIMES * size + MORE_BYTES:
-            self._written, self._progress_at = written, self._context.clock.monotonic()
+        if self._written_bytes < written <= plausible_bytes:
+            self._written_bytes = written
+            self._progress_at = self._context.clock.monotonic()
             # etcd writes nothing while it loads the database that it has received.
-            self._loading_seconds = scaled_int(seconds_for(min(written, size), base=0))
+            self._loading_seconds = scaled_int(seconds_for(min(written, database_bytes), base=0))
             self._context.say(f"{self._host.name}: etcd has stored {written / 1e6:.0f} MB")
-        return "the learner does not answer"
 
 
 WAIT_FOR_LEARNER = WaitForLearner()
@@ -203,7 +229,8 @@ def _promote(context: StepContext, url: str) -> str:
 
 def _must_have_room(state: EtcdState, learner: Member) -> None:
     """Raise StepError if the database nearly fills the learner's quota: its alarm would stop the cluster's writes."""
-    size, quota = max(status.db_size for status in state.status.values()), health.quota_of(state, learner)
+    size = max(status.db_size for status in state.status.values())
+    quota = health.quota_of(state, learner)
     if health.is_full(size, quota):
         raise StepError(
             f"{learner.called}: the database has {size >> 20} MiB, more than {health.MAX_FILL:.0%} of the learner's "

@@ -33,9 +33,11 @@ class _Start(Value):
 def extended(ssh: Ssh, host: Host, unit: str) -> Iterator[int]:
     """Raise the start timeout of etcd's ``unit`` meanwhile, if it is too short; yield the database's size in bytes."""
     start = _read(ssh, host, unit)
-    # No process has the database open.
-    if not start.size_bytes and (member := etcd_data.read_installed(ssh, host).member):
-        start = _read(ssh, host, unit, member.data)
+    if not start.size_bytes:
+        # No process has the database open, so its directory is taken from the unit.
+        member = etcd_data.read_installed(ssh, host).member
+        if member:
+            start = _read(ssh, host, unit, member.data)
     needed = scaled_int(seconds_for(start.size_bytes))
     too_short = 0 < start.seconds < needed
     if too_short:
@@ -50,10 +52,12 @@ def extended(ssh: Ssh, host: Host, unit: str) -> Iterator[int]:
 
 
 def _read(ssh: Ssh, host: Host, unit: str, data: str = "") -> _Start:
+    """Read the start timeout of ``unit``, and the size of the open database, or of that in the directory ``data``."""
     failed = f"cannot read the start timeout of {unit}"
     return host_script.read(ssh, host, "etcd.start.read", {"unit": unit, "data": data}, _Start, failed=failed)
 
 
 def _set_timeout(ssh: Ssh, host: Host, unit: str, seconds: int) -> None:
+    """Override the start timeout of ``unit``; 0 seconds removes the override."""
     failed = f"cannot set the start timeout of {unit}"
     host_script.change(ssh, host, "etcd.start.set_timeout", {"unit": unit, "seconds": seconds}, Value, failed=failed)

@@ -160,7 +160,11 @@ def _wait_for_holder(context: StepContext, hosts: Sequence[Host], *, only_one: b
 
     def problem() -> str:
         holders = [host.name for host in hosts if holds_vip(context, host)]
-        return "no load balancer" if not holders else " and ".join(holders) if holders[1:] and only_one else ""
+        if not holders:
+            return "no load balancer"
+        if only_one and len(holders) > 1:
+            return " and ".join(holders)
+        return ""
 
     if where := wait_while(context.clock, problem, timeout=SECONDS, every=0.2):
         raise StepError(

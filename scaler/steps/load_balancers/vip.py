@@ -62,8 +62,8 @@ def _stop_forwarding(context: StepContext, host: Host, *, to: Sequence[Host], on
     """Undo what ``_start_forwarding`` did, if anything; the run reports for ``host`` what could not be undone."""
     request = {"port": context.cluster.settings.api_port}
     errors = {
-        **on_each(to, lambda each: _run_for_interface(context, each, "vip.release")),
-        **on_each(on, lambda each: _run_operation(context, each, "vip.stop_forwarding", request)),
+        **on_each(to, lambda balancer: _run_for_interface(context, balancer, "vip.release")),
+        **on_each(on, lambda balancer: _run_operation(context, balancer, "vip.stop_forwarding", request)),
     }
     left = "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
     if left:
@@ -109,7 +109,7 @@ class MoveVip:
         if leaving:
             serving_balancers(context)
         # The holder is the last, so that the VIP moves once and connections are forwarded to that host.
-        for host in sorted(leaving, key=lambda each: holds_vip(context, each)):
+        for host in sorted(leaving, key=lambda balancer: holds_vip(context, balancer)):
             if why := why_vip_stays(context, host):
                 raise StepError(f"the VIP cannot move from {host.name}: {why}")
             _start_forwarding(context, host, _staying_balancers(context, host))
@@ -124,8 +124,8 @@ class MoveVip:
             return
         others = _staying_balancers(context, host)
         _stop_forwarding(context, host, to=[host], on=others)
-        holds = on_each(others, lambda each: holds_vip(context, each))
-        holder = next((each for each in others if holds[each.name] is True), None)
+        holds = on_each(others, lambda balancer: holds_vip(context, balancer))
+        holder = next((balancer for balancer in others if holds[balancer.name] is True), None)
         try:
             # A host that loses the VIP can neither answer nor reset its open requests: their clients would wait.
             forwards = holder is not None and _start_forwarding(context, holder, [host])
@@ -143,7 +143,7 @@ def shares_vip(cluster: Cluster, host: Host) -> bool:
     balancers = {
         balancer.name for balancer in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster) if balancer.host
     }
-    return bool(cluster.settings.vip) and host.name in balancers & {each.name for each in cluster.loadbalancers}
+    return bool(cluster.settings.vip) and host.name in balancers & {balancer.name for balancer in cluster.loadbalancers}
 
 
 def _staying_balancers(context: StepContext, holder: Host) -> list[Host]:
@@ -166,7 +166,7 @@ def _must_have_moved(context: StepContext, host: Host) -> None:
         try:
             if holds_vip(context, host):
                 return f"{host.name} still has it"
-            holders = [each.name for each in others if holds_vip(context, each)]
+            holders = [balancer.name for balancer in others if holds_vip(context, balancer)]
         except ScalerError as e:
             return e.message or e.kind
         return "" if len(holders) == 1 else f"{', '.join(holders) or 'no load balancer'} has it"
@@ -174,7 +174,7 @@ def _must_have_moved(context: StepContext, host: Host) -> None:
     if why := wait_while(context.clock, problem, timeout=SECONDS, every=0.2):
         raise StepError(
             f"the VIP {vip} did not move from {host.name}: {why}; waited {limit_text(SECONDS)}",
-            hint=f"systemctl status {KEEPALIVED} on {', '.join(each.name for each in others) or 'another balancer'}",
+            hint=f"systemctl status {KEEPALIVED} on {', '.join(balancer.name for balancer in others) or 'another balancer'}",
         )
 
 

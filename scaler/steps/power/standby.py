@@ -45,12 +45,12 @@ class PowerOnHosts(FixedDescription):
         failures = failures_on(hosts, lambda host: _power_on(context, host))
         began = context.clock.monotonic()
         failures |= failures_on(without(hosts, failures), lambda host: _wait_for_boot(context, host, began))
-        return _unusable(context, failures)
+        return _record_unusable(context, failures)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Shut down a host that this run powered on; one that did not boot stays on, so that its console shows why."""
         with suppress(ScalerError):
-            if host.name in context[_POWERED_ON] and not _silence(context, host):
+            if host.name in context[_POWERED_ON] and not _ssh_error(context, host):
                 POWER_OFF_HOSTS.apply(context, [host])
 
 
@@ -66,9 +66,13 @@ class RunPreflight(FixedDescription, NoUndo):
             raise StepError("the plan was not made in this session", hint="run the same command again")
         findings = context.preflight(hosts)
         for warning in warnings_in(findings):
-            context.warn("" if warning in context.plan.warnings else warning)
-        helpful = (each.model_copy(update={"message": f"{each.message} ({each.remedy})"}) for each in findings)
-        return _unusable(context, refusals(helpful))
+            if warning not in context.plan.warnings:
+                context.warn(warning)
+        with_remedies = []
+        for finding in findings:
+            message = f"{finding.message} ({finding.remedy})"
+            with_remedies.append(finding.model_copy(update={"message": message}))
+        return _record_unusable(context, refusals(with_remedies))
 
 
 class PowerOffHosts(FixedDescription, NoUndo):
@@ -86,17 +90,18 @@ class PowerOffHosts(FixedDescription, NoUndo):
         return {}
 
 
-def _unusable(context: StepContext, failures: Failures) -> Failures:
+def _record_unusable(context: StepContext, failures: Failures) -> Failures:
+    """Record the failed hosts in the run's measures, so that others can take their place; return ``failures``."""
     if failures:
         context.measures[UNUSABLE] = [*context.measures.get(UNUSABLE, ()), *failures]
     return failures
 
 
-def _timeout(host: Host) -> int:
+def _power_timeout(host: Host) -> int:
     return host.power.power_timeout if host.power else 0
 
 
-def _silence(context: StepContext, host: Host) -> str:
+def _ssh_error(context: StepContext, host: Host) -> str:
     """Return why SSH does not answer yet, empty if it does; raises an error that waiting does not end."""
     try:
         context.ssh.run(host, ["true"], timeout=20)
@@ -108,44 +113,48 @@ def _silence(context: StepContext, host: Host) -> str:
 
 
 def _power_on(context: StepContext, host: Host) -> None:
-    if _silence(context, host) and power.state(context.cluster, host) == "off":
+    """Switch ``host`` on if SSH does not answer and its BMC reports it as off."""
+    if _ssh_error(context, host) and power.state(context.cluster, host) == "off":
         context[_POWERED_ON].add(host.name)
         context.note({"intent": "power on", "powered_on": host.name})
         power.switch(context.cluster, host, "on")
 
 
 def _wait_for_boot(context: StepContext, host: Host, began: float) -> None:
-    clock, cluster = context.clock, context.cluster
-    context.say(f"waiting for SSH on {host.name}, at most {_timeout(host)} s")
+    """Wait until ``host`` has power, answers SSH, and has started its units; its timeout counts from ``began``."""
+    clock = context.clock
+    cluster = context.cluster
+    context.say(f"waiting for SSH on {host.name}, at most {_power_timeout(host)} s")
 
     def stays_off() -> bool:
-        return power.read(cluster, host).state == "off" and bool(_silence(context, host))
+        return power.read(cluster, host).state == "off" and bool(_ssh_error(context, host))
 
     def is_starting() -> bool:
         return context.ssh.run(host, ["systemctl", "is-system-running"]).out.strip() in {"initializing", "starting"}
 
     if wait_while(clock, stays_off, timeout=power.SECONDS, every=power.EVERY):
         raise power.ignored(host, "on")
-    left = began + _timeout(host) - clock.monotonic()
-    if why := wait_while(clock, lambda: _silence(context, host), timeout=Exact(left), every=power.EVERY):
+    seconds_left = began + _power_timeout(host) - clock.monotonic()
+    if why := wait_while(clock, lambda: _ssh_error(context, host), timeout=Exact(seconds_left), every=power.EVERY):
         raise StepError(
-            f"did not boot within {_timeout(host)} s: {why}",
+            f"did not boot within {_power_timeout(host)} s: {why}",
             hint=f"see its console, and check that {power.title(host)} switches this machine; or raise power_timeout",
         )
     wait_while(clock, is_starting, timeout=_STARTUP_SECONDS, every=1.0)
 
 
 def _shut_down(context: StepContext, host: Host) -> None:
-    cluster, wrong = context.cluster, "check that its power settings are those of this machine"
+    """Shut ``host`` down over SSH, and wait until its BMC reports it as off."""
+    cluster = context.cluster
+    hint = "check that its power settings are those of this machine"
     # A host whose BMC does not work could not be powered on again.
     if power.state(cluster, host) == "off":
-        if not _silence(context, host):
-            raise StepError(f"{power.title(host)} reports that it is off, but SSH answers", hint=wrong)
+        if not _ssh_error(context, host):
+            raise StepError(f"{power.title(host)} reports that it is off, but SSH answers", hint=hint)
         return
     # The host has no Node by now; this file is the source of a Node's system UUID.
-    power.must_be_same_machine(
-        cluster, host, context.ssh.run(host, ["cat", "/sys/class/dmi/id/product_uuid"]).out.strip()
-    )
+    system_uuid = context.ssh.run(host, ["cat", "/sys/class/dmi/id/product_uuid"]).out.strip()
+    power.must_be_same_machine(cluster, host, system_uuid)
     # The connection is expected to break, and is not waited for.
     context.answered.discard(host.name)
     with suppress(LostError):
@@ -153,8 +162,10 @@ def _shut_down(context: StepContext, host: Host) -> None:
         if result.status != 0:
             raise StepError(f"systemctl poweroff failed: {host_script.cause(result)}", hint="run it there by hand")
     context.say(f"waiting until {host.name} is off")
-    if not power.wait_until_off(cluster, host, context.clock, Exact(_timeout(host))):
-        raise StepError(f"{power.title(host)} does not report off after {_timeout(host)} s", hint=wrong)
+    if not power.wait_until_off(cluster, host, context.clock, Exact(_power_timeout(host))):
+        raise StepError(f"{power.title(host)} does not report off after {_power_timeout(host)} s", hint=hint)
 
 
-POWER_ON_HOSTS, RUN_PREFLIGHT, POWER_OFF_HOSTS = PowerOnHosts(), RunPreflight(), PowerOffHosts()
+POWER_ON_HOSTS = PowerOnHosts()
+RUN_PREFLIGHT = RunPreflight()
+POWER_OFF_HOSTS = PowerOffHosts()

@@ -33,7 +33,8 @@ class MoveKubelets(FixedDescription, NoUndo):
         settings = context.cluster.settings
 
         def move(host: Host) -> None:
-            request = {"server": f"https://{settings.endpoint_for(host, master=context.is_master(host))}"}
+            endpoint = settings.endpoint_for(host, master=context.is_master(host))
+            request = {"server": f"https://{endpoint}"}
             failed = "the kubelet's kubeconfig cannot be written"
             host_script.change(context.ssh, host, "node.rejoin.move_kubelet", request, Value, failed=failed)
 

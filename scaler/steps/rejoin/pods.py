@@ -43,28 +43,37 @@ class DeleteDaemonPods(FixedDescription, NoUndo):
 
 
 def _delete_outdated(context: StepContext, host: Host) -> None:
+    """Delete the CNI's pod on ``host``, and on a master the pods of DaemonSets that do not tolerate its taints."""
     taints = marks_of(_read_node(context, host)).taints if context.is_master(host) else ()
-    agents = set()
+    agent_uids = set()
     for pod in pods.on_node(context.kube, host.name):
         if not (pod.owner and pod.owner.kind == "DaemonSet"):
             continue
-        if _is_cni_agent(pod):
-            agents.add(pod.metadata.uid)
-        elif all(tolerates(pod, taint) for taint in taints):
-            continue
-        context.kube.delete(resources.PODS, [pod.metadata.name], namespace=pod.metadata.namespace)
+        is_agent = _is_cni_agent(pod)
+        if is_agent:
+            agent_uids.add(pod.metadata.uid)
+        if is_agent or not all(tolerates(pod, taint) for taint in taints):
+            context.kube.delete(resources.PODS, [pod.metadata.name], namespace=pod.metadata.namespace)
+    if agent_uids:
+        _wait_until_deleted(context, host, agent_uids)
 
-    def remaining() -> list[str]:
-        return [pod.key for pod in pods.on_node(context.kube, host.name) if pod.metadata.uid in agents]
 
-    if agents and (left := wait_while(context.clock, remaining, timeout=_DELETE_SECONDS, every=0.5)):
+def _wait_until_deleted(context: StepContext, host: Host, uids: set[str]) -> None:
+    """Wait until ``host`` has no pod with one of ``uids``; raises StepError after the timeout."""
+
+    def remaining_pods() -> list[str]:
+        return [pod.key for pod in pods.on_node(context.kube, host.name) if pod.metadata.uid in uids]
+
+    stuck_pods = wait_while(context.clock, remaining_pods, timeout=_DELETE_SECONDS, every=0.5)
+    if stuck_pods:
         raise StepError(
-            f"{', '.join(left)} did not terminate in {limit_text(_DELETE_SECONDS)}",
+            f"{', '.join(stuck_pods)} did not terminate in {limit_text(_DELETE_SECONDS)}",
             hint=f"run on {host.name}: journalctl -u kubelet -n 50",
         )
 
 
 def _is_cni_agent(pod: Pod) -> bool:
+    """Return whether ``pod`` mounts the host's directory for the CNI's configuration."""
     paths = [volume.host_path.get("path", "") for volume in pod.spec.volumes if volume.host_path]
     return any(path.startswith(_CNI_DIRECTORY) for path in paths)
 
@@ -83,7 +92,8 @@ class ResetPodNetwork(FixedDescription, NoUndo):
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Reset all hosts in parallel; one that the plan has not read, only if the CNI always uses the Node's CIDR."""
+        """Reset all hosts in parallel."""
+        # If the CNI need not use the Node's CIDR, only the hosts that the plan has inspected as rejoining are reset.
         if not cni.driver_for(context.cluster.settings.cni).needs_pod_cidr:
             hosts = [host for host in hosts if host.name in context.plan.rejoins]
 
@@ -101,10 +111,11 @@ class ResetPodNetwork(FixedDescription, NoUndo):
 
 
 def _read_node(context: StepContext, host: Host) -> Node:
-    found = nodes(context.kube, [host.name])
-    if not found:
+    """Return the Node of ``host``; raises StepError if it was deleted."""
+    matching_nodes = nodes(context.kube, [host.name])
+    if not matching_nodes:
         raise StepError(f"the Node {host.name} was deleted during the run", hint="run the same command again")
-    return found[0]
+    return matching_nodes[0]
 
 
 DELETE_DAEMON_PODS = DeleteDaemonPods()

@@ -30,41 +30,59 @@ _HOSTS = "/etc/hosts"
 
 def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     """Delete the entries of ``hosts`` everywhere; return the hosts on which that failed."""
-    plan, entries = context.plan, context.plan.entries or NodeEntries()
+    plan = context.plan
+    entries = plan.entries or NodeEntries()
     # The other hosts of the plan are nodes too, already or still.
-    planned, blocks = [host.name for host in plan.reachable(plan.hosts)], {host.name: "" for host in hosts}
-    routes_on = {*entries.routes_on, *planned} - blocks.keys() if entries.file else ()
-    names = dict.fromkeys((*entries.names_on, *planned), blocks)
-    return _write_entries(context, names, routes_on, _routes(context, hosts, {}))
+    planned = [host.name for host in plan.reachable(plan.hosts)]
+    # An empty block deletes a node's lines, and a missing pod CIDR deletes its route.
+    empty_blocks = {host.name: "" for host in hosts}
+    empty_routes = _routes(context, hosts, pod_cidrs={})
+    blocks_by_host = dict.fromkeys((*entries.names_on, *planned), empty_blocks)
+    routes_on: set[str] = set()
+    if entries.file:
+        routes_on = {*entries.routes_on, *planned} - {host.name for host in hosts}
+    return _write_entries(context, blocks_by_host, routes_on, empty_routes)
 
 
 def _routes(context: StepContext, hosts: Sequence[Host], pod_cidrs: Mapping[str, str]) -> dict[str, str]:
     """Return the pod CIDR for each address of ``hosts``; "" for a host without one."""
-    addresses6 = (context.plan.entries or NodeEntries()).addresses6 | context[IPV6_ADDRESSES]
+    entries = context.plan.entries or NodeEntries()
+    addresses6 = entries.addresses6 | context[IPV6_ADDRESSES]
     routes: dict[str, str] = {}
     for host in hosts:
         addresses = (host.address, addresses6.get(host.name, ""))
-        routes |= by_family(addresses, split_pair(pod_cidrs.get(host.name, "")))
+        cidrs = split_pair(pod_cidrs.get(host.name, ""))
+        routes |= by_family(addresses, cidrs)
     return routes
 
 
 def _write_entries(
-    context: StepContext, names: Mapping[str, Mapping[str, str]], routes_on: Collection[str], routes: Mapping[str, str]
+    context: StepContext,
+    blocks_by_host: Mapping[str, Mapping[str, str]],
+    routes_on: Collection[str],
+    routes: Mapping[str, str],
 ) -> Failures:
-    """Give each host in ``names`` its blocks by node, and set ``routes``: pod CIDRs by address; "" deletes."""
-    known = context.cluster.hosts() | {host.name: host for host in context.plan.hosts}
+    """Update /etc/hosts on the hosts in ``blocks_by_host``, and set ``routes`` on the hosts in ``routes_on``.
+
+    A block has the lines for one node. ``routes`` maps a node's address to its pod CIDR. An empty value deletes.
+    """
+    hosts_by_name = context.cluster.hosts() | {host.name: host for host in context.plan.hosts}
 
     def write(name: str) -> None:
-        if name in names:
-            _write_etc_hosts(context, known[name], names[name])
+        if name in blocks_by_host:
+            _write_etc_hosts(context, hosts_by_name[name], blocks_by_host[name])
         if name in routes_on:
-            _write_routes(context, known[name], routes)
+            _write_routes(context, hosts_by_name[name], routes)
 
-    return {name: e.message for name, e in run_each(known.keys() & {*names, *routes_on}, write).items() if e}
+    changed_hosts = hosts_by_name.keys() & {*blocks_by_host, *routes_on}
+    errors = run_each(changed_hosts, write)
+    return {name: error.message for name, error in errors.items() if error}
 
 
 def _write_etc_hosts(context: StepContext, host: Host, blocks: Mapping[str, str]) -> None:
-    old = new = host_files.read(context.ssh, host, _HOSTS)
+    """Replace the block of each node in /etc/hosts on ``host``; an empty block is deleted."""
+    old = host_files.read(context.ssh, host, _HOSTS)
+    new = old
     for node, block in blocks.items():
         new = entry_lines.with_block(new, node, block)
     if new != old:
@@ -133,6 +151,18 @@ def _set_kernel_route(context: StepContext, host: Host, via: str, cidr: str, pod
         host_script.must_change(context.ssh, host, "node.routes.delete", request, failed=failed)
 
 
+def _block_for_new_host(host: Host, entries: NodeEntries, new_masters: Sequence[Host]) -> str:
+    """Return the lines for /etc/hosts on a new host: its own name, the plan's lines, and the other new masters."""
+    master_lines = [node_line(master.name, master.address) for master in new_masters]
+    lines = [f"{host.address} {host.name}"]
+    for line in (*entries.hosts, *master_lines):
+        names = line.split()[1:]
+        is_own_line = bool(names) and names[0] == host.name
+        if not is_own_line and line not in lines:
+            lines.append(line)
+    return "\n".join(lines)
+
+
 class AddEntries:
     """Ensure that the API servers resolve the new names, and that the existing nodes reach the new pods."""
 
@@ -155,29 +185,33 @@ class AddEntries:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all hosts in parallel; if an existing one fails, no new node would work."""
         entries = context.plan.entries or NodeEntries()
-        # New masters get each other's names; an earlier run may have made some of them nodes.
-        masters = context.plan.joining if context.plan.adds_to == "masters" else []
-        earlier = [each.name for each in masters if each not in hosts]
-        shared = dict.fromkeys([*entries.hosts, *(node_line(each.name, each.address) for each in masters)])
-        names_on, routes_on = (on and (*on, *earlier) for on in (entries.names_on, entries.routes_on))
-        names = {name: {h.name: f"{h.address} {h.name}" for h in hosts} for name in names_on}
+        new_masters = context.plan.joining if context.plan.adds_to == "masters" else []
+        # An earlier run may have made some of the new masters nodes; they get the entries of existing nodes.
+        joined_earlier = [master.name for master in new_masters if master not in hosts]
+        names_on = (*entries.names_on, *joined_earlier) if entries.names_on else ()
+        routes_on = (*entries.routes_on, *joined_earlier) if entries.routes_on else ()
+
+        new_nodes = {host.name: f"{host.address} {host.name}" for host in hosts}
+        blocks_by_host = dict.fromkeys(names_on, new_nodes)
         for host in hosts:
-            others = [line for line in shared if line.split()[1:2] != [host.name]]
-            names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        pod_cidrs = context[POD_CIDRS]
-        routes = _routes(context, hosts, pod_cidrs)
-        failures, new = _write_entries(context, names, routes_on, routes), [host.name for host in hosts]
-        existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
-        return dict.fromkeys(new, existing) if existing else failures
+            blocks_by_host[host.name] = {host.name: _block_for_new_host(host, entries, new_masters)}
+        routes = _routes(context, hosts, context[POD_CIDRS])
+        failures = _write_entries(context, blocks_by_host, routes_on, routes)
+
+        errors_on_existing = [f"on {name}: {why}" for name, why in failures.items() if name not in new_nodes]
+        if errors_on_existing:
+            return dict.fromkeys(new_nodes, "; ".join(errors_on_existing))
+        return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the entries; another new host that has failed too needs no change."""
         if context.was_member(host):
             return
         failures = _remove_entries(context, [host])
-        new = {each.name for each in context.plan.hosts} - {host.name}
-        if left := [f"{name}: {why}" for name, why in failures.items() if name not in new]:
-            raise StepError(f"the name or the route of {host.name} is left on {'; '.join(left)}")
+        other_new_hosts = {other.name for other in context.plan.hosts} - {host.name}
+        errors = [f"{name}: {why}" for name, why in failures.items() if name not in other_new_hosts]
+        if errors:
+            raise StepError(f"the name or the route of {host.name} is left on {'; '.join(errors)}")
 
 
 ADD_ENTRIES = AddEntries()

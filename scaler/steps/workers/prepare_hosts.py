@@ -42,25 +42,53 @@ class PrepareHosts(FixedDescription, NoUndo):
 
 
 def _prepare(context: StepContext, host: Host, planned: Preparation | None) -> None:
-    recheck = context.rechecks.get(host.name, list)
-    wanted = planned or preflight.preparations(recheck()).get(host.name)
-    if wanted is None:
-        return
-    if not planned:
-        context.warn(f"{host.name} needs a preparation that was not known before its boot: {wanted.text}")
-    result = host_script.change(
-        context.ssh, host, "prepare.apply", wanted.model_dump(), _Result, failed="cannot be prepared", timeout=_SECONDS
-    )
-    if result.command:
-        sources = "check the host's package sources; " if result.command.startswith(("apt", "dnf", "yum")) else ""
-        raise StepError(f"cannot be prepared: {result.output}", hint=f"{sources}run on {host.name}: {result.command}")
+    """Prepare ``host`` as ``planned``; for a host that was off during planning, preflight decides now."""
+    preparation = planned
+    if preparation is None:
+        preparation = preflight.preparations(_repeat_checks(context, host)).get(host.name)
+        if preparation is None:
+            return
+        context.warn(f"{host.name} needs a preparation that was not known before its boot: {preparation.text}")
+    _apply_preparation(context, host, preparation)
     # Only now is it known which versions the packages have.
-    findings = recheck()
-    if left := [each for each in findings if each.preparation or not each.warning]:
-        why = "; ".join(f"{each.message} ({each.remedy})" for each in left)
+    _must_pass_checks(context, host)
+
+
+def _repeat_checks(context: StepContext, host: Host) -> Sequence[preflight.Finding]:
+    """Run the preflight checks again that have asked for a preparation of ``host``."""
+    recheck = context.rechecks.get(host.name)
+    return recheck() if recheck else []
+
+
+def _apply_preparation(context: StepContext, host: Host, preparation: Preparation) -> None:
+    """Install packages and turn swap off; raises StepError with the command that has failed."""
+    failure = host_script.change(
+        context.ssh,
+        host,
+        "prepare.apply",
+        preparation.model_dump(),
+        _Result,
+        failed="cannot be prepared",
+        timeout=_SECONDS,
+    )
+    if not failure.command:
+        return
+    hint = f"run on {host.name}: {failure.command}"
+    if failure.command.startswith(("apt", "dnf", "yum")):
+        hint = f"check the host's package sources; {hint}"
+    raise StepError(f"cannot be prepared: {failure.output}", hint=hint)
+
+
+def _must_pass_checks(context: StepContext, host: Host) -> None:
+    """Raise StepError if ``host`` still needs a preparation, or fails a check; report new warnings."""
+    findings = _repeat_checks(context, host)
+    errors = [finding for finding in findings if finding.preparation or not finding.warning]
+    if errors:
+        why = "; ".join(f"{error.message} ({error.remedy})" for error in errors)
         raise StepError(f"fails preflight after its preparation: {why}")
     for warning in preflight.warnings_in(findings):
-        context.warn("" if warning in context.plan.warnings else warning)
+        if warning not in context.plan.warnings:
+            context.warn(warning)
 
 
 PREPARE_HOSTS = PrepareHosts()

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-def nginx(plane: FakeControlPlane, host: Host, argv: list[str], stdin: str) -> SshResult | None:
+def nginx(plane: FakeControlPlane, host: Host, argv: list[str], stdin: str) -> SshResult | None:  # noqa: PLR0911 - one case a command
     """Answer for the unit and the file of an nginx, also one that scaler edits in place."""
     if (balancer := plane.balancers.get(host.name)) is None:
         return None

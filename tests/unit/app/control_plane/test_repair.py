@@ -10,13 +10,13 @@ import pytest
 from scaler.app.control_plane import add as use_case
 from scaler.cli.output import outcome, plan_view
 from scaler.errors import PreflightError
-from scaler.gateways.ssh import SshResult
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.fakes.ssh import returned
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from scaler.gateways.ssh import SshResult
     from scaler.model.inventory import Host
 
 ALL = {"m1": "10.0.0.1", "m2": "10.0.0.2", "m3": "10.0.0.3"}
