@@ -174,7 +174,7 @@ def _must_have_moved(context: StepContext, host: Host) -> None:
     if why := wait_while(context.clock, problem, timeout=SECONDS, every=0.2):
         raise StepError(
             f"the VIP {vip} did not move from {host.name}: {why}; waited {limit_text(SECONDS)}",
-            hint=f"systemctl status {KEEPALIVED} on {', '.join(balancer.name for balancer in others) or 'another balancer'}",
+            hint=f"systemctl status {KEEPALIVED} on {', '.join(other.name for other in others) or 'another balancer'}",
         )
 
 

@@ -9,10 +9,11 @@ from scaler.errors import ScalerError
 from scaler.facts import installed_node
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import host_script, on_each
 from scaler.maintenance.restore.steps.nodes import report_repair
 from scaler.maintenance.restore.steps.observe import READ_HOSTS, cni_clients, member_hosts
 from scaler.model.address_records import NetworkPod
+from scaler.model.base import Value
 from scaler.steps.base import FixedDescription, NoUndo
 
 if TYPE_CHECKING:
@@ -60,12 +61,19 @@ def _restart_unrecorded(context: StepContext) -> None:
             if records and pod and records.lacks(pod, sandbox.addresses):
                 stale[pod.key] = sandbox
         if stale:
-            installed_node.terminate_sandboxes(context.ssh, host, list(stale.values()))
+            _terminate_sandboxes(context, host, list(stale.values()))
             report_repair(context, host.name, f"restarted these pods for new addresses: {', '.join(stale)}")
 
     for error in on_each(hosts, restart).values():
         if error:
             context.warn(error.message)
+
+
+def _terminate_sandboxes(context: StepContext, host: Host, sandboxes: Sequence[installed_node.Sandbox]) -> None:
+    """Terminate ``sandboxes``; the kubelet starts their pods again, with new addresses."""
+    request = {"pods": {sandbox.pod_uid: sandbox.pid for sandbox in sandboxes}}
+    failed = "its pods cannot restart"
+    host_script.change(context.ssh, host, "node.rejoin.terminate_sandboxes", request, Value, failed=failed)
 
 
 def _read_records(context: StepContext) -> AddressRecords | None:
