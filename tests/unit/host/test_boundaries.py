@@ -38,10 +38,8 @@ def test_one_module_writes_the_record_of_written_files() -> None:
     assert naming_the_path == {"scaler/host/change/written.py", "scaler/host/read/records.py"}
 
 
-def test_one_module_stages_and_flushes_files() -> None:
-    # The second one overwrites a few bytes in a copy of etcd's database.
-    expected = {"scaler/host/change/files.py", "scaler/host/change/etcd/data_files.py"}
-    assert files_with(r"mkstemp|os\.f(data)?sync", *ON_HOSTS) == expected
+def test_one_module_stages_and_replaces_files() -> None:
+    assert files_with(r"mkstemp|os\.replace", *ON_HOSTS) == {"scaler/host/change/files.py"}
 
 
 def test_no_step_holds_a_script_that_changes_a_host() -> None:

@@ -17,6 +17,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, BinaryIO, Dict, Iterable, Iterator, List
 
+from scaler.host.change.files import StagedFile
 from scaler.host.change.transfer.server import FileServer
 from scaler.host.common import RECORDS, Json, digest, read_text
 from scaler.host.timeouts import scaled
@@ -102,10 +103,11 @@ class Agent:
         os.makedirs(self.directory, mode=0o700, exist_ok=True)
         if shutil.disk_usage(self.directory).free < file["size"] + _KEEP_FREE:
             raise OSError("too little space is free in " + os.path.dirname(self.directory))
-        path, partial = (os.path.join(self.directory, name) for name in (file["name"], ".%d" % os.getpid()))
+        path = os.path.join(self.directory, file["name"])
         found, size = hashlib.sha256(), 0
-        try:
-            with open(partial, "wb") as out:
+        with StagedFile(path) as staged:
+            # Not staged.fill: it always flushes, and these files count only until the next boot.
+            with open(staged.temporary, "wb") as out:
                 for block in blocks:
                     found.update(block)
                     size += out.write(block)
@@ -116,10 +118,7 @@ class Agent:
                 raise OSError("the transfer ended after %d of %d bytes" % (size, file["size"]))
             if found.hexdigest() != file["sha256"]:
                 raise ValueError("SHA-256 %s arrived, %s is expected" % (found.hexdigest(), file["sha256"]))
-            os.replace(partial, path)
-        finally:
-            with contextlib.suppress(OSError):
-                os.unlink(partial)
+            staged.rename()
         self.paths[file["name"]] = path
 
 
