@@ -46,7 +46,13 @@ def stop_or_restart_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "rest
         return
     request = {"name": "kube-apiserver", "unit": UNIT}
     attempt = host_script.change(
-        ssh, host, "units.restart", request, host_script.Attempt, failed="kube-apiserver was not restarted", timeout=180
+        ssh,
+        host,
+        "units.restart",
+        request,
+        host_script.ErrorReport,
+        failed="kube-apiserver was not restarted",
+        timeout=180,
     )
     if attempt.error:
         raise StepError(f"{failed}: {attempt.error}")

@@ -75,7 +75,7 @@ def restart(context: StepContext, host: Host, name: str, unit: str) -> str:
     with longer_timeout as database_bytes:
         timeout = seconds_for(database_bytes, RESTART_SECONDS)
         attempt = host_script.change(
-            context.ssh, host, "units.restart", request, host_script.Attempt, failed=failed, timeout=timeout
+            context.ssh, host, "units.restart", request, host_script.ErrorReport, failed=failed, timeout=timeout
         )
     return attempt.error
 

@@ -75,7 +75,7 @@ def _send_text(ssh: Ssh, host: Host, operation: str, change: FileChange, **optio
     failed = f"{change.path} stays as it was"
     request = {"path": change.path, "text": change.new, **options}
     result = host_script.must_change(ssh, host, operation, request, failed=failed)
-    if error := host_script.parse(host, result, host_script.Attempt, failed=failed).error:
+    if error := host_script.parse(host, result, host_script.ErrorReport, failed=failed).error:
         # Unlike in a log, the first error is the cause.
         backwards = "\n".join(reversed(error.splitlines()))
         raise StepError(f"{failed}: {cause(backwards)}")

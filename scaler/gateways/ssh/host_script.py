@@ -38,7 +38,7 @@ os._exit(0)  # without waiting for a thread that hangs
 """
 
 
-class Attempt(Value):
+class ErrorReport(Value):
     """The result of an operation that returns the ``error`` of a program; empty after a success."""
 
     error: str = ""
