@@ -18,7 +18,7 @@ from scaler.steps.host_identity import other_owner, read_identity
 from scaler.steps.workers import detach_host
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.model.etcd import EtcdState
@@ -39,9 +39,17 @@ class SilentHostError(PreflightError):
 
 
 def must_be_same(
-    session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str
+    session: Session,
+    state: ClusterState,
+    hosts: Sequence[Host],
+    *,
+    group: str,
+    warn: Callable[[str], None] = lambda _: None,
 ) -> dict[str, RecordedIdentity]:
-    """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine."""
+    """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine.
+
+    ``warn`` gets a warning for each CA key that would stay on a host after its removal.
+    """
     identities = {}
     problems = []
     hints = []
@@ -64,7 +72,7 @@ def must_be_same(
     # On a host that another installer set up, the plan also names the credentials to delete.
     if group not in session.installer.workers.detached_groups:
         return identities
-    return detach_host.with_credentials(session.ssh, session.cluster, hosts, identities, group)
+    return detach_host.with_credentials(session.ssh, session.cluster, hosts, identities, group, warn)
 
 
 def must_be_lost(

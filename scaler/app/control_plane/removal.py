@@ -104,9 +104,11 @@ def inspect(
         )
         new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
         ordered = _in_order(etcd, hosts, new, session)
-        seen = (must_be_lost if dead else must_be_same)(session, state, hosts, group=group)
         if dead:
+            seen = must_be_lost(session, state, hosts, group=group)
             _members_must_be_lost(etcd, hosts)
+        else:
+            seen = must_be_same(session, state, hosts, group=group, warn=warnings.append)
         if group == "masters":
             warnings += endpoint.warnings(cluster, hosts, moves)
             warnings += api_clients.may_leave(

@@ -66,7 +66,11 @@ def prepare(  # noqa: PLR0913 - all but two are named
     hosts = choose(cluster, state, names, dead=dead)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
     progress("reading " + host_list(names) + " and their pods")
-    seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group="workers")
+    ca_key_warnings: list[str] = []
+    if dead:
+        seen = must_be_lost(session, state, hosts)
+    else:
+        seen = must_be_same(session, state, hosts, group="workers", warn=ca_key_warnings.append)
     hosts, wrong_bmcs = without_wrong_bmcs(cluster, state, hosts, dead=dead)
     readings = power.read_all(cluster, hosts if dead else ())
     off = tuple(name for name, reading in readings.items() if reading.state == "off")
@@ -86,6 +90,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
         warnings=[
             *unknown,
             *wrong_bmcs,
+            *ca_key_warnings,
             *forecast.warnings,
             *_warnings(cluster, state, hosts, dead=dead, joining=joining),
             *(_lost_warning(host, readings.get(host.name)) for host in hosts if dead and host.name not in off),

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import json
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -250,3 +251,11 @@ def test_only_a_running_host_without_another_role_goes_on_standby(live: FakeSess
 
 def _raise(error: Exception) -> None:
     raise error
+
+
+def test_the_plan_warns_of_a_ca_key_that_stays_on_the_host(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
+    key = SimpleNamespace(path="/etc/kubernetes/ssl/ca-key.pem")
+    on_host = SimpleNamespace(credentials=SimpleNamespace(own=(), ca_keys=[key]))
+    del live.fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
+    monkeypatch.setattr("scaler.steps.workers.detach_host._inspect", lambda *_: on_host)
+    assert naming("n1", "CA key", key.path) in prepared(live, "n1").warnings
