@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses
@@ -34,52 +33,83 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
     """Check the load balancers of ``target``, the cluster after ``plan``; return the plan with its preparations."""
     _must_be_supported(target)
     addresses.must_be_known([*target.loadbalancers, *target.masters])
-    progress(f"checking the load balancers {', '.join(host.name for host in target.loadbalancers)}")
+    names = ", ".join(host.name for host in target.loadbalancers)
+    progress(f"checking the load balancers {names}")
     facts = read_hosts(session, target, plan)
     hosts = [host for host in target.loadbalancers if host.name in facts]
 
-    def examine(host: Host, known: BalancerFacts | None = None) -> list[Finding]:
-        known = known or balancer_host.inspect(session.ssh, host, target.settings)
-        prepare, found = session.may_prepare, balancers.violations(session.cluster, target, host, known)
-        found = found if host in plan.hosts else (each._replace(preparation=None) for each in found)
-        return [each.as_finding("balancer", host.name, prepare=prepare) for each in found]
-
-    def recheck(host: Host, earlier: Callable[[], Sequence[Finding]]) -> list[Finding]:
-        return [*earlier(), *examine(host)]
-
-    findings = [finding for host in hosts for finding in examine(host, facts[host.name])]
-    warnings, needed = must_pass(findings), preparations(findings)
+    findings: list[Finding] = []
+    for host in hosts:
+        findings += _check_host(session, target, plan, host, facts[host.name])
+    warnings = must_pass(findings)
+    to_prepare = preparations(findings)
     if target.settings.vip:
         _check_vip(session, target, hosts, facts)
-    refusals = validate_balancers(session.context(plan), target, [host for host in hosts if host.name not in needed])
+
+    ready_hosts = [host for host in hosts if host.name not in to_prepare]
+    refusals = validate_balancers(session.context(plan), target, ready_hosts)
     must_pass([Finding(check="balancer", host=name, message=why) for name, why in refusals.items()])
-    for name in needed:
-        session.rechecks[name] = partial(recheck, plan.host(name), session.rechecks.get(name, list))
+    for name in to_prepare:
+        _add_recheck(session, target, plan, plan.host(name))
+
     warnings += member_lists.balancer_warnings(plan, target, session.balancers_down)
     update = {"warnings": (*plan.warnings, *warnings), "skipped": session.skipped_balancers}
-    return prepare_hosts.extend_step(plan, needed).model_copy(update=update)
+    return prepare_hosts.extend_step(plan, to_prepare).model_copy(update=update)
+
+
+def _check_host(session: Session, target: Cluster, plan: Plan, host: Host, facts: BalancerFacts) -> list[Finding]:
+    """Return the findings of preflight for ``host`` as a load balancer of ``target``."""
+    violations = list(balancers.violations(session.cluster, target, host, facts))
+    if host not in plan.hosts:
+        # Only the hosts that the plan names may be prepared.
+        violations = [violation._replace(preparation=None) for violation in violations]
+    return [violation.as_finding("balancer", host.name, prepare=session.may_prepare) for violation in violations]
+
+
+def _add_recheck(session: Session, target: Cluster, plan: Plan, host: Host) -> None:
+    """Add the checks of a load balancer to the checks that are repeated after the preparation of ``host``."""
+    earlier_recheck = session.rechecks.get(host.name)
+
+    def recheck() -> list[Finding]:
+        findings = list(earlier_recheck()) if earlier_recheck else []
+        facts = balancer_host.inspect(session.ssh, host, target.settings)
+        return findings + _check_host(session, target, plan, host, facts)
+
+    session.rechecks[host.name] = recheck
 
 
 def read_hosts(session: Session, target: Cluster, plan: Plan) -> dict[str, BalancerFacts]:
-    """Return the facts of the load balancers of ``target``; a present one that is down is left out from now on."""
+    """Return the facts of the load balancers of ``target``; an existing one that is down is left out from now on."""
     results = on_each(target.loadbalancers, lambda host: balancer_host.inspect(session.ssh, host, target.settings))
-    for host in (host for host in session.cluster.loadbalancers if host.name in results and host not in plan.joining):
-        found = results[host.name]
-        if isinstance(found, UnreachableError):
-            session.balancers_down[host.name] = found
-        elif not (isinstance(found, ScalerError) or host in plan.hosts or target.settings.api_port in found.ports):
-            session.balancers_down[host.name] = ScalerError(f"nothing listens at port {target.settings.api_port}")
-    # A host that the operator has named is repaired.
+    _record_down_balancers(session, plan, results, target.settings.api_port)
+    remaining = {name: result for name, result in results.items() if name not in session.balancers_down}
+    errors = {name: result for name, result in remaining.items() if isinstance(result, ScalerError)}
+    # Load balancers that are down fail the check only if no other one remains.
+    must_pass(system_findings(errors if remaining else session.balancers_down))
+    return {name: result for name, result in remaining.items() if not isinstance(result, ScalerError)}
+
+
+def _record_down_balancers(
+    session: Session, plan: Plan, results: Mapping[str, BalancerFacts | ScalerError], port: int
+) -> None:
+    """Record in the session each existing load balancer that is unreachable, or does not listen at ``port``."""
+    for host in session.cluster.loadbalancers:
+        if host.name not in results:
+            continue
+        result = results[host.name]
+        if isinstance(result, UnreachableError):
+            session.balancers_down[host.name] = result
+        elif not isinstance(result, ScalerError) and host not in plan.hosts and port not in result.ports:
+            session.balancers_down[host.name] = ScalerError(f"nothing listens at port {port}")
+    # A host that the operator has named is repaired, and not left out.
     for host in plan.joining:
         session.balancers_down.pop(host.name, None)
-    serving = {name: found for name, found in results.items() if name not in session.balancers_down}
-    errors = {name: found for name, found in serving.items() if isinstance(found, ScalerError)}
-    must_pass(system_findings(errors if serving else session.balancers_down))
-    return {name: found for name, found in serving.items() if not isinstance(found, ScalerError)}
 
 
 def _must_be_supported(target: Cluster) -> None:
-    settings, why = target.settings, ""
+    """Raise InputError if scaler cannot set up a shared load balancer with the settings of ``target``."""
+    settings = target.settings
+    why = ""
     if settings.loadbalancer in {"local", "external"}:
         why = f"with loadbalancer: {settings.loadbalancer}, scaler sets up no shared load balancer"
     elif settings.api_server_port != lb.API_SERVER_PORT:
@@ -92,34 +122,49 @@ def _must_be_supported(target: Cluster) -> None:
 
 def _check_vip(session: Session, target: Cluster, hosts: Sequence[Host], facts: Mapping[str, BalancerFacts]) -> None:
     """Refuse a VIP that ``hosts`` cannot hold, or that is in use by anything but their own Keepalived."""
-    vip, is_new = target.settings.vip or "", target.settings.vip != session.cluster.settings.vip
-    outside = [host for host in hosts if not facts[host.name].is_in_subnet(host, vip)]
+    vip = target.settings.vip or ""
+    is_new = vip != session.cluster.settings.vip
+    outside_subnet = [host for host in hosts if not facts[host.name].is_in_subnet(host, vip)]
     # A site may route an existing VIP to its load balancers.
-    if outside and (is_new or not any(host in session.cluster.loadbalancers for host in outside)):
+    is_routed = not is_new and any(host in session.cluster.loadbalancers for host in outside_subnet)
+    if outside_subnet and not is_routed:
+        names = ", ".join(host.display_name for host in outside_subnet)
         raise PreflightError(
-            f"the VIP {vip} is no host address in an IPv4 subnet of {', '.join(h.display_name for h in outside)}",
+            f"the VIP {vip} is no host address in an IPv4 subnet of {names}",
             hint="the VIP and all load balancers must be in one subnet; nothing was changed",
         )
-    holders = [name for name, each in facts.items() if each.interface_with(vip)]
-    owners = [host.name for host in target.hosts().values() if vip in host.aliases]
-    owners += [name for name in holders if vip not in facts[name].files.get("keepalived", "")]
-    if not (owners or holders):
-        interface = facts[hosts[0].name].vip_interface(hosts[0])
-        mac = balancer_host.find_owner(session.ssh, hosts[0], interface, vip)
-        owners = [f"the host with the MAC address {mac}"] if mac else []
-    if owners:
+    if owner := _find_other_owner(session, target, hosts[0], facts):
         down = ", ".join(session.balancers_down) or "that host"
         remedy = "choose a free address" if is_new else f"repair the load balancer on {down}, or power {down} off"
-        raise PreflightError(f"the VIP {vip} is in use by {owners[0]}", hint=f"{remedy}; nothing was changed")
+        raise PreflightError(f"the VIP {vip} is in use by {owner}", hint=f"{remedy}; nothing was changed")
     if is_new:
         check_router_id(session, hosts[0], target.loadbalancers)
 
 
+def _find_other_owner(session: Session, target: Cluster, prober: Host, facts: Mapping[str, BalancerFacts]) -> str:
+    """Return the host that has the VIP's address other than through Keepalived; empty if there is none."""
+    vip = target.settings.vip or ""
+    for host in target.hosts().values():
+        if vip in host.aliases:
+            return host.name
+    holders = [name for name in facts if facts[name].interface_with(vip)]
+    for name in holders:
+        if vip not in facts[name].files.get("keepalived", ""):
+            return name
+    if holders:
+        return ""
+    # No known host has the address, so ``prober`` searches its network.
+    interface = facts[prober.name].vip_interface(prober)
+    mac = balancer_host.find_owner(session.ssh, prober, interface, vip)
+    return f"the host with the MAC address {mac}" if mac else ""
+
+
 def check_router_id(session: Session, host: Host, new: Sequence[Host] = ()) -> None:
     """Refuse a VRRP router ID that other routers already use: each group would take over the other's address."""
-    own = {balancer.address for balancer in (*session.cluster.loadbalancers, *new)}
+    own_addresses = {balancer.address for balancer in (*session.cluster.loadbalancers, *new)}
     router = session.cluster.settings.vrrp_router_id
-    others = [a.source for a in vrrp.listen(session.ssh, host) if a.router == router and a.source not in own]
+    senders = [advert.source for advert in vrrp.listen(session.ssh, host) if advert.router == router]
+    others = [address for address in senders if address not in own_addresses]
     if others:
         raise PreflightError(
             f"{host.name} receives VRRP advertisements for router id {router} from {', '.join(others)}",

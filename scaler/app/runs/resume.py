@@ -23,22 +23,7 @@ if TYPE_CHECKING:
 
 def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
     """Return the run called ``name``, or without a name the unfinished one; refuse a run that needs no resume."""
-    if name:
-        run = history.find(all_runs, name)
-    else:
-        unfinished = history.unfinished(all_runs)
-        unfinished = [run for run in unfinished if not run.problem] or unfinished
-        if not unfinished and (running := [run for run in all_runs if run.running and run.is_copy]):
-            raise LockedError(
-                f"run {running[0].name} of {running[0].operator or 'another machine'} still holds the cluster's lease",
-                hint=f"wait until it has ended; if its process no longer exists: {UNLOCK}",
-            )
-        if not unfinished:
-            raise InputError("no run is unfinished", hint="list all runs: scaler runs list")
-        if len(unfinished) > 1:
-            listed = "\n".join(f"{run.name}: {run.change} {' '.join(run.hosts)} ({run.status})" for run in unfinished)
-            raise InputError(f"several runs are unfinished:\n{listed}", hint="name one: scaler runs resume RUN")
-        run = unfinished[0]
+    run = history.find(all_runs, name) if name else _only_unfinished(all_runs)
     plan = run.must_be_understood()
     if plan.rolls_back:
         raise InputError(
@@ -48,6 +33,25 @@ def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
         raise InputError(f"run {run.name} is done: there is nothing to resume")
     history.must_not_be_abandoned(run, all_runs)
     return run
+
+
+def _only_unfinished(all_runs: Sequence[Run]) -> Run:
+    """Return the unfinished run; raises an error if there is none, or more than one."""
+    unfinished = history.unfinished(all_runs)
+    # A journal that cannot be read counts only if there is no other.
+    unfinished = [run for run in unfinished if not run.problem] or unfinished
+    running = [run for run in all_runs if run.running and run.is_copy]
+    if running and not unfinished:
+        raise LockedError(
+            f"run {running[0].name} of {running[0].operator or 'another machine'} still holds the cluster's lease",
+            hint=f"wait until it has ended; if its process no longer exists: {UNLOCK}",
+        )
+    if not unfinished:
+        raise InputError("no run is unfinished", hint="list all runs: scaler runs list")
+    if len(unfinished) > 1:
+        listed = "\n".join(f"{run.name}: {run.change} {' '.join(run.hosts)} ({run.status})" for run in unfinished)
+        raise InputError(f"several runs are unfinished:\n{listed}", hint="name one: scaler runs resume RUN")
+    return unfinished[0]
 
 
 def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]) -> Plan:
@@ -86,14 +90,14 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
 
 def _with_last_steps(missing: Plan, intended: Plan, run: Run, hosts: Sequence[Host]) -> Plan:
     """Return ``missing`` with the hooks and shutdowns that ``run`` did not complete on hosts that need nothing else."""
-    changed = {host.name for host in hosts} - {host.name for host in missing.hosts}
-    last = [
-        spec.model_copy(update={"hosts": names})
-        for spec in intended.steps
-        if spec.has("leaves-no-trace")
-        and (names := tuple(n for n in spec.hosts if n in changed and spec.step not in run.completed.get(n, ())))
-    ]
-    owed = {name for spec in last for name in spec.hosts}
+    complete = {host.name for host in hosts} - {host.name for host in missing.hosts}
+    last = []
+    owed: set[str] = set()
+    for spec in intended.steps:
+        names = tuple(name for name in spec.hosts if name in complete and spec.step not in run.completed.get(name, ()))
+        if names and spec.has("leaves-no-trace"):
+            last.append(spec.model_copy(update={"hosts": names}))
+            owed.update(names)
     update = {
         "steps": (*missing.steps, *last),
         "hosts": (*missing.hosts, *(host for host in hosts if host.name in owed)),

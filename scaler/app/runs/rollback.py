@@ -67,43 +67,27 @@ def prepare(
     session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]
 ) -> PreparedRollback:
     """Inspect the hosts that ``run`` changed, and return which of them can be rolled back; nothing is changed."""
-    intended = run.must_be_understood()
-    if not isinstance(intended, Plan):
-        raise InputError(
-            f"run {run.name} changed pools of a managed cluster",
-            hint=f"scale the pool to the size before it, which is in its plan: scaler runs show {run.name}",
-        )
-    if intended.rolls_back:
-        raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
-    history.must_not_be_abandoned(run, all_runs)
-    if not intended.kind.rollback_by:
-        what = "created the cluster and" if intended.creates_cluster else f"({run.change})"
-        raise InputError(
-            f"run {run.name} {what} cannot be rolled back",
-            hint=history.History(all_runs).next_step(run),
-        )
-    before = history.earlier_runs(intended, (each for each in all_runs if each.order < run.order))
-    for each in before.all_runs():
-        each.must_be_understood()
-    begun, completed = (
-        {host.name: history.merge_steps(earlier(host.name), own.get(host.name, ())) for host in intended.hosts}
-        for earlier, own in ((before.begun, run.begun), (before.completed, run.completed))
-    )
-    # A host that is back in service has nothing to roll back.
-    hosts = [
-        host for host in intended.hosts if begun[host.name] and not (intended.is_rolling and host.name in run.finished)
-    ]
-    keeps = {name: why for name in begun if (why := commit_reason(intended, begun[name], completed[name]))}
-    keeps |= {
-        name: f"run {later} has taken it over: scaler runs show {later}"
-        for name, later in history.changed_later(run, all_runs).items()
-        if begun[name] and later not in _rollbacks(all_runs)
-    }
-    for host in hosts if _has_copy(run, before) else ():
-        undeclared = (each.why_undeclared(host.name) for each in (run, *before.runs.get(host.name, ())))
-        if why := copies.why_not_undone(session.cluster, intended, host) or next(filter(None, undeclared), ""):
-            keeps.setdefault(host.name, why)
+    intended = _undoable_plan(run, all_runs)
+    older_runs = [other for other in all_runs if other.order < run.order]
+    before = history.earlier_runs(intended, older_runs)
+    for earlier_run in before.all_runs():
+        earlier_run.must_be_understood()
+
+    begun = {}
+    for host in intended.hosts:
+        begun[host.name] = history.merge_steps(before.begun(host.name), run.begun.get(host.name, ()))
+    back_in_service = run.finished if intended.is_rolling else ()
+    hosts = [host for host in intended.hosts if begun[host.name] and host.name not in back_in_service]
+
+    # The hosts that are not rolled back, with the reason.
+    keeps = _past_commit(run, before, begun) | _taken_over(run, all_runs, begun)
+    if _has_copy(run, before):
+        for host in hosts:
+            if why := copies.why_not_undone(session.cluster, intended, host) or _why_undeclared(run, before, host):
+                keeps.setdefault(host.name, why)
+
     context = _context_of(session, run, before)
+    # For a journal from the cluster, the context has the hosts as the inventory describes them.
     allowed = {host.name: host for host in context.plan.hosts}
     hosts = [allowed.get(host.name, host) for host in hosts]
     joining = [host for host in hosts if not intended.removes(host) and host.name not in keeps]
@@ -125,6 +109,55 @@ def prepare(
     return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before, context.plan)
 
 
+def _undoable_plan(run: Run, all_runs: Sequence[Run]) -> Plan:
+    """Return the plan of ``run``; raises InputError if such a run cannot be rolled back."""
+    intended = run.must_be_understood()
+    if not isinstance(intended, Plan):
+        raise InputError(
+            f"run {run.name} changed pools of a managed cluster",
+            hint=f"scale the pool to the size before it, which is in its plan: scaler runs show {run.name}",
+        )
+    if intended.rolls_back:
+        raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
+    history.must_not_be_abandoned(run, all_runs)
+    if not intended.kind.rollback_by:
+        what = "created the cluster and" if intended.creates_cluster else f"({run.change})"
+        raise InputError(
+            f"run {run.name} {what} cannot be rolled back",
+            hint=history.History(all_runs).next_step(run),
+        )
+    return intended
+
+
+def _past_commit(run: Run, before: history.EarlierRuns, begun: Mapping[str, tuple[str, ...]]) -> dict[str, str]:
+    """Return the hosts that ``run``, or a run ``before`` it, has taken past a point of no return, with the reason."""
+    plan = run.must_be_understood()
+    reasons = {}
+    for name, begun_steps in begun.items():
+        completed = history.merge_steps(before.completed(name), run.completed.get(name, ()))
+        if why := commit_reason(plan, begun_steps, completed):
+            reasons[name] = why
+    return reasons
+
+
+def _taken_over(run: Run, all_runs: Sequence[Run], begun: Mapping[str, tuple[str, ...]]) -> dict[str, str]:
+    """Return the hosts with ``begun`` steps that a later run, other than a rollback, has changed, with the reason."""
+    rollbacks = {other.name for other in all_runs if other.is_rollback}
+    reasons = {}
+    for name, later_run in history.changed_later(run, all_runs).items():
+        if begun[name] and later_run not in rollbacks:
+            reasons[name] = f"run {later_run} has taken it over: scaler runs show {later_run}"
+    return reasons
+
+
+def _why_undeclared(run: Run, before: history.EarlierRuns, host: Host) -> str:
+    """Return which journal has a step for ``host`` that the catalog does not allow; empty if none has."""
+    for journal in (run, *before.runs.get(host.name, ())):
+        if why := journal.why_undeclared(host.name):
+            return why
+    return ""
+
+
 def roll_back(session: Session, prepared: PreparedRollback, observers: Iterable[Observer]) -> Outcome:
     """Roll back with a journal of its own; the steps are undone in the context of the run that started them."""
     context = _context_of(session, prepared.run, prepared.before)
@@ -132,11 +165,8 @@ def roll_back(session: Session, prepared: PreparedRollback, observers: Iterable[
 
 
 def _has_copy(run: Run, before: history.EarlierRuns) -> bool:
-    return any(each.is_copy for each in (run, *before.all_runs()))
-
-
-def _rollbacks(all_runs: Sequence[Run]) -> set[str]:
-    return {run.name for run in all_runs if run.is_rollback}
+    """Return whether the journal of ``run``, or of a run ``before`` it, was downloaded from the cluster."""
+    return run.is_copy or any(earlier_run.is_copy for earlier_run in before.all_runs())
 
 
 def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> StepContext:
@@ -154,30 +184,33 @@ def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> Step
 def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:
     """Return the hosts, with the reason, that belong to another run or that the cluster now depends on."""
     try:
-        found = _depended_on(context) if context.plan.adds_to in {"masters", "etcd"} else {}
+        reasons = _depended_on(context) if context.plan.adds_to in {"masters", "etcd"} else {}
         existing = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
     except ScalerError as e:
+        names = ", ".join(host.name for host in hosts)
         raise PreflightError(
-            f"cannot check what depends on {', '.join(host.name for host in hosts)}: {e.message}",
+            f"cannot check what depends on {names}: {e.message}",
             hint=f"{e.hint or 'repair it first'}; nothing was changed",
         ) from e
     for host in hosts:
         node = existing.get(host.name) if context.plan.adds_to != "etcd" else None
-        why = (_not_ours(context, node) if node else "") or _other_claim(context, host)
+        why = _not_ours(context, node) if node else ""
+        why = why or _other_claim(context, host)
         if why:
-            found.setdefault(host.name, why)
-    return {host.name: found[host.name] for host in hosts if host.name in found}
+            reasons.setdefault(host.name, why)
+    return {host.name: reasons[host.name] for host in hosts if host.name in reasons}
 
 
 def _depended_on(context: StepContext) -> dict[str, str]:
     """Return the hosts that are voting members of etcd, or backends of a load balancer."""
-    found: dict[str, str] = {}
+    reasons: dict[str, str] = {}
     for row in membership.inspect(context, configured=True).rows:
         if row.kind is RowKind.VOTERS:
-            found |= dict.fromkeys(row.hosts, "it is a voting member of etcd, which is never removed automatically")
+            reasons |= dict.fromkeys(row.hosts, "it is a voting member of etcd, which is never removed automatically")
         elif row.kind is RowKind.BACKENDS:
-            found |= {name: found.get(name, f"it is a load balancer backend ({row.title})") for name in row.hosts}
-    return found
+            for name in row.hosts:
+                reasons.setdefault(name, f"it is a load balancer backend ({row.title})")
+    return reasons
 
 
 def _not_ours(context: StepContext, node: Node) -> str:

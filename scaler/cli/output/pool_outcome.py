@@ -27,8 +27,10 @@ if TYPE_CHECKING:
 
 def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
     """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
-    added, removed = _moved(plan, outcome)
-    acted = bool(outcome and outcome.succeeded and not all(spec.has("smoke-tests") for spec in plan.steps))
+    added, removed = _added_and_removed(plan, outcome)
+    only_tests = all(spec.has("smoke-tests") for spec in plan.steps)
+    acted = outcome is not None and bool(outcome.succeeded) and not only_tests
+    seconds = outcome.seconds if outcome else {}
     return {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,
@@ -41,7 +43,7 @@ def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
         "present": list(plan.present),
         "failed": outcome.failed if outcome else {},
         "left": outcome.left if outcome else {},
-        "seconds": {name: round(value, 3) for name, value in outcome.seconds.items()} if outcome else {},
+        "seconds": {step: round(duration, 3) for step, duration in seconds.items()},
         "later": outcome.later if outcome else {},
         "warnings": list(outcome.warnings) if outcome else [],
         # Some nodes may have been added although the run failed.
@@ -49,7 +51,7 @@ def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
     }
 
 
-def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str]]:
+def _added_and_removed(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str]]:
     """Return the nodes that were added and removed: those that the plan names, or those that the cloud chose."""
     if outcome is None:
         return [], []
@@ -78,19 +80,17 @@ def error(outcome: Outcome | None) -> ScalerError | None:
     failure = outcome_view.error(outcome, {})
     if outcome is None or failure is None:
         return None
-    causes = list({id(cause): cause for cause in outcome.causes.values()}.values())
-    # A cloud that is still working refuses the later requests of the run, or is late for them too.
-    one_cause = len(causes) == 1 or (causes and isinstance(causes[0], StillGoingError))
-    if outcome.succeeded or not one_cause or not isinstance(causes[0], CloudError | PartialError):
+    if outcome.succeeded or not outcome.causes:
         return failure
-    left = "".join(f"\n{name}: left as it is: {why}" for name, why in outcome.left.items())
-    return _extend(causes[0], left, failure.hint)
-
-
-def _extend(cause: ScalerError, more: str, hint: str) -> ScalerError:
-    cause.message += more
-    cause.hint = cause.hint or hint
-    return cause
+    first, *others = outcome.causes.values()
+    # A cloud that is still working refuses the later requests of the run, or is late for them too.
+    explains_all = isinstance(first, StillGoingError) or all(cause is first for cause in others)
+    if not explains_all or not isinstance(first, CloudError | PartialError):
+        return failure
+    for name, why in outcome.left.items():
+        first.message += f"\n{name}: left as it is: {why}"
+    first.hint = first.hint or failure.hint
+    return first
 
 
 def row(pool: Pool) -> dict[str, Any]:
