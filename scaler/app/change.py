@@ -113,11 +113,6 @@ class Change:
     # The plan that the user has confirmed, with the actions of its proposal.
     _confirmed: tuple[AnyPlan, object] | None = None
 
-    @property
-    def command(self) -> ChangeReport:
-        """Return the report."""
-        return self.report
-
     def on_hosts(
         self,
         cluster: str,

@@ -10,7 +10,6 @@ from pydantic import AwareDatetime, ValidationError
 
 from scaler.gateways import trust
 from scaler.model.base import Value
-from scaler.model.tls_errors import refusal_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -29,15 +28,16 @@ class _Report(Value):
     name: str
     time: AwareDatetime
 
-    def verdict(self) -> str:
+    def verdict(self) -> dict[str, str]:
+        """Return why the certificate is refused, and the remedy; empty if it is valid."""
         # By the host's clock, as its kubelet will.
         fault = trust.find_fault(self.chain, self.cas, self.name, self.time)
-        return refusal_text(*fault) if fault else ""
+        return {"why": fault.message, "remedy": fault.remedy} if fault else {}
 
 
-def run_with_verdicts(run: Callable[[Mapping[str, str]], SshResult]) -> SshResult:
+def run_with_verdicts(run: Callable[[Mapping[str, object]], SshResult]) -> SshResult:
     """Run a script, and again with the verdicts on the certificates that it reports, until it reports no new one."""
-    verdicts: dict[str, str] = {}
+    verdicts: dict[str, dict[str, str]] = {}
     for _ in range(_MOST_RUNS):
         result, known = run(verdicts), len(verdicts)
         with suppress(ValidationError):

@@ -49,6 +49,11 @@ class CertificateFault(NamedTuple):
     cause: str
     remedy: str = "replace that certificate"
 
+    @property
+    def message(self) -> str:
+        """The reason why a connection to a server with that certificate fails."""
+        return f"certificate verify failed: {self.cause}"
+
 
 def find_fault(chain: Sequence[str], cas: Sequence[str], name: str | None, now: datetime) -> CertificateFault | None:
     """Return why ``chain`` is not valid for the server ``name``, or without a name for a client; None if it is valid.

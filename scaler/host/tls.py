@@ -21,8 +21,17 @@ from scaler.host.common import (
 from scaler.host.timeouts import scaled
 
 # Set by gateways.ssh.host_script. Maps the digest of certificate, server name and CAs to the reason why the certificate
-# is refused, or to "" if it is valid.
-VERDICTS: Dict[str, str] = {}
+# is refused ("why") and the "remedy", or to {} if it is valid.
+VERDICTS: Dict[str, Dict[str, str]] = {}
+
+
+class RefusedCertificateError(OSError):
+    """Go's rules refuse the server's certificate."""
+
+    def __init__(self, why: str, remedy: str) -> None:
+        super().__init__("%s; remedy: %s" % (why, remedy))
+        self.why = why
+        self.remedy = remedy
 
 
 def connect(
@@ -52,7 +61,7 @@ def connect(
     leaf = ssl.DER_cert_to_PEM_cert(connection.getpeercert(binary_form=True) or b"")
     cas = CERTIFICATE.findall(ca + read_text(ca_file))
     digest = hashlib.sha256(json.dumps([leaf, name, cas]).encode()).hexdigest()
-    if VERDICTS.get(digest) == "":
+    if VERDICTS.get(digest) == {}:
         return connection
     if digest not in VERDICTS:
         chain = [leaf, *close_and_read_chain(connection, name, seconds)[1:]]
@@ -60,7 +69,9 @@ def connect(
         sys.stderr.write("scaler-verify: %s\n" % json.dumps(report))
         sys.stderr.flush()
     connection.close()
-    raise OSError(VERDICTS.get(digest, refusal))
+    if digest in VERDICTS:
+        raise RefusedCertificateError(**VERDICTS[digest])
+    raise OSError(refusal)
 
 
 def handshake(context: ssl.SSLContext, address: str, port: int, name: str, seconds: float) -> ssl.SSLSocket:

@@ -41,6 +41,8 @@ class Reach(Value):
     endpoint: str
     error: str = ""
     version: str = ""
+    # Set only if the certificate is refused.
+    remedy: str = ""
 
 
 class Link(Value):

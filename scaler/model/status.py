@@ -67,6 +67,7 @@ class MasterSnapshot(Value):
     why: str = ""
     version: str = ""
     etcd_servers: tuple[str, ...] | None = None
+    certificate_remedy: str = Field(default="", exclude=True)
     no_answer: bool = Field(default=False, exclude=True)
 
 
@@ -279,6 +280,7 @@ class Status(AliasedValue):
     endpoint: str
     api: bool = False
     api_why: str = ""
+    api_certificate_remedy: str = Field(default="", exclude=True)
     endpoint_fenced: bool = Field(default=False, exclude=True)
     unauthorized: str = ""
     answered_by: str = Field(default="", validation_alias="told_by", serialization_alias="told_by")

@@ -12,7 +12,6 @@ from scaler.model.base import Value
 from scaler.model.etcd import NOSPACE
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import MemberState
-from scaler.model.tls_errors import split_remedy
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.quorum import quorum, tolerance
 
@@ -163,15 +162,16 @@ def _masters(status: Status, down: Collection[str]) -> Iterator[Problem]:
             "expired: scaler certs renew",
         )
     if not status.api:
-        why, advice = split_remedy(status.api_why, _if_endpoint_down(status))
-        yield Problem(message=f"the API does not answer through {status.endpoint}: {why}", next=advice)
+        advice = status.api_certificate_remedy or _if_endpoint_down(status)
+        yield Problem(message=f"the API does not answer through {status.endpoint}: {status.api_why}", next=advice)
     for master in status.masters:
         down_host = master.name if master.name in down else ""
         if master.ready is False:
             advice = f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}"
-            why, advice = split_remedy(master.why, advice)
             yield Problem(
-                message=f"master {master.name}: its API server is not ready: {why}", next=advice, down_host=down_host
+                message=f"master {master.name}: its API server is not ready: {master.why}",
+                next=master.certificate_remedy or advice,
+                down_host=down_host,
             )
         elif master.no_answer:
             yield Problem(

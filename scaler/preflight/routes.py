@@ -5,7 +5,6 @@ from __future__ import annotations
 import ipaddress
 from typing import TYPE_CHECKING
 
-from scaler.model.tls_errors import split_remedy
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
@@ -63,7 +62,7 @@ def _check_reach(subject: NewHost) -> Iterator[Violation]:
     direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint]
     for reach in subject.facts.reach:
         if reach.endpoint == endpoint and reach.error:
-            yield Violation(*split_remedy(f"cannot reach the API through {endpoint}: {reach.error}", _NETWORK))
+            yield Violation(f"cannot reach the API through {endpoint}: {reach.error}", reach.remedy or _NETWORK)
     for each in subject.facts.proxied:
         effect = f"that fails: {each.error}" if each.error else "the node would depend on the proxy"
         yield Violation(
@@ -72,7 +71,7 @@ def _check_reach(subject: NewHost) -> Iterator[Violation]:
             warning=not each.error,
         )
     if direct and all(reach.error for reach in direct):
-        remedies = dict(split_remedy(f"{reach.endpoint}: {reach.error}", _NETWORK) for reach in direct)
+        remedies = {f"{reach.endpoint}: {reach.error}": reach.remedy or _NETWORK for reach in direct}
         yield Violation(
             f"cannot reach any master directly: {'; '.join(remedies)}", "; ".join(dict.fromkeys(remedies.values()))
         )

@@ -9,6 +9,7 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.timeouts import scaled_int
 from scaler.verify import checks, cluster_faults
 from scaler.verify.checks import ShellCheck
+from scaler.verify.old_peer import BETWEEN_NODES
 from scaler.verify.peers import PEERS
 
 if TYPE_CHECKING:
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
     from scaler.model.verification import NodeResult, Result
     from scaler.verify.verification import Verification
 
-BETWEEN_NODES = ("reached-from-old-node", "reaches-old-node")
 _SERVICE = "service-answers"
 # Each node holds two connections to the API server for each peer.
 _AT_ONCE = 6
@@ -27,22 +27,6 @@ _REACHES_API = ShellCheck(
     "node",
     lambda _: f"nc -w {scaled_int(3)} $KUBERNETES_SERVICE_HOST $KUBERNETES_SERVICE_PORT </dev/null",
 )
-
-
-def require_old_peer(result: NodeResult, old_nodes: set[str], why: str) -> NodeResult:
-    """Return ``result``; if none of the ``old_nodes`` was a peer, the checks between nodes count as not run.
-
-    New nodes that reach each other may still be cut off from the cluster. The first nodes of a cluster need no peer.
-    """
-    if not old_nodes or old_nodes.intersection(result.peers):
-        return result
-    unverified = []
-    for check in result.checks:
-        lacked_peer = check.outcome == "not there" and check.reason == checks.NO_OTHER_NODE.reason
-        passed_with_new_node = check.outcome == "passed" and check.check in BETWEEN_NODES
-        if lacked_peer or passed_with_new_node:
-            unverified.append(check.model_copy(update={"outcome": "not run", "reason": why}))
-    return result.with_checks(unverified)
 
 
 def is_in_doubt(result: NodeResult) -> bool:

@@ -17,8 +17,8 @@ from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, Peer, She
 from scaler.verify.context import NamespaceSnapshot, NodeTestContext
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION, RefusedError
-from scaler.verify.network_faults import require_old_peer
 from scaler.verify.objects import allow_all_policy, main_service, optional_services, smoke_test_pods, volume_content
+from scaler.verify.old_peer import require_old_peer
 from scaler.verify.parts import PARTS
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.facts import snapshots
-from scaler.host.change.etcd import restore
+from scaler.host.read.etcd import restore
 from scaler.lab.components.versions import choose
 from scaler.pki.encryption import EncryptionConfiguration
 from tests.fakes.control_plane import APISERVER, ETCD

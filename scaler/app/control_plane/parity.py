@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.facts.running import APISERVER, ETCD
 from scaler.install import credentials
 from scaler.install.masters import COMPONENTS, Addition, Group
@@ -59,7 +60,7 @@ class RunningHosts:
         reference = self._setups[0]
         files = {component: _compared_files(reference, component) for component in reference.found.processes}
         quota = etcd_health.largest_quota(self._quotas.values())
-        if quota == etcd_health.QUOTA_BYTES:
+        if quota == QUOTA_BYTES:
             # etcd's default needs no setting.
             quota = 0
         return Addition(hosts=new, group=self._group, names=certificate_names, files=files, quota=quota)

@@ -178,6 +178,7 @@ def _combine(
         endpoint=settings.api_endpoint,
         api=not api.why,
         api_why=api.why,
+        api_certificate_remedy=api.certificate_remedy,
         endpoint_fenced=api.endpoint_fenced,
         unauthorized=str(settings.admin_kubeconfig) if api.unauthorized else "",
         answered_by=api.answered_by,

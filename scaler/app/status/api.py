@@ -11,6 +11,7 @@ from scaler.drivers import cni
 from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
+from scaler.gateways.kube.transport import UntrustedServerError
 from scaler.gateways.parallel import Threads, catch_error, run_each
 from scaler.install.node_cidrs import are_from_node_cidrs
 from scaler.model.pod_addresses import AddressedPod, SharedAddress, find_shared
@@ -40,6 +41,7 @@ class ApiSnapshot:
     """Hold the responses of the API so far; each is added as it arrives, so that a timeout loses only the rest."""
 
     why: str = "no answer yet"
+    certificate_remedy: str = ""
     unauthorized: UnauthorizedError | None = None
     endpoint_fenced: bool = False
     answered_by: str = ""
@@ -70,6 +72,7 @@ def inspect(session: Session, snapshot: ApiSnapshot) -> None:
     ready = [name for name, version in results.items() if isinstance(version, str)]
     through = results[""]
     snapshot.why = "" if isinstance(through, str | UnauthorizedError) else _reason(through)
+    snapshot.certificate_remedy = _certificate_remedy(through)
     if not ready:
         snapshot.unauthorized = next((each for each in results.values() if isinstance(each, UnauthorizedError)), None)
         silent = any(master.no_answer for master in snapshot.masters.values())
@@ -132,6 +135,10 @@ def _reason(error: ScalerError) -> str:
     return error.why if isinstance(error, SilentServerError) else error.message
 
 
+def _certificate_remedy(result: str | ScalerError) -> str:
+    return result.hint if isinstance(result, UntrustedServerError) else ""
+
+
 def master_snapshot(host: Host, result: str | ScalerError) -> MasterSnapshot:
     """Return a master with its version or its error; it is not ready only if it says so, or the connection fails."""
     if isinstance(result, str):
@@ -141,7 +148,12 @@ def master_snapshot(host: Host, result: str | ScalerError) -> MasterSnapshot:
     )
     no_answer = isinstance(result, UnreachableError) and not refused
     return MasterSnapshot(
-        name=host.name, address=host.address, ready=False if refused else None, why=_reason(result), no_answer=no_answer
+        name=host.name,
+        address=host.address,
+        ready=False if refused else None,
+        why=_reason(result),
+        certificate_remedy=_certificate_remedy(result),
+        no_answer=no_answer,
     )
 
 

@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status.hosts import HostSnapshot
 from scaler.errors import ScalerError
+from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.gateways.etcd import etcdctl_line
 from scaler.gateways.parallel import run_each
 from scaler.model.etcd import Member, MemberStatus
 from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
-from scaler.steps.etcd.health import QUOTA_BYTES, client_url, peer_url
+from scaler.steps.etcd.health import client_url, peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping

@@ -14,7 +14,6 @@ import httpx2 as httpx
 from scaler.errors import UnreachableError
 from scaler.gateways import trust
 from scaler.gateways.kube.errors import SilentServerError
-from scaler.model.tls_errors import refusal_text
 
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 
@@ -23,9 +22,8 @@ class UntrustedServerError(SilentServerError):
     """The API server's certificate is refused, so no request was sent."""
 
     def __init__(self, address: str, fault: trust.CertificateFault) -> None:
-        cause = f"{address}: certificate verify failed: {fault.cause}"
-        UnreachableError.__init__(self, f"the API server is not trusted: {cause}", hint=fault.remedy)
-        self.why = f"{address}: {refusal_text(*fault)}"
+        self.why = f"{address}: {fault.message}"
+        UnreachableError.__init__(self, f"the API server is not trusted: {self.why}", hint=fault.remedy)
 
 
 class ClientTls:

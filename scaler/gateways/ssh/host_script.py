@@ -44,7 +44,7 @@ class ErrorReport(Value):
     error: str = ""
 
 
-def _program(package: str, function: str, request: Mapping[str, object], verdicts: Mapping[str, str]) -> str:
+def _program(package: str, function: str, request: Mapping[str, object], verdicts: Mapping[str, object]) -> str:
     module = function.rpartition(".")[0]
     loader = host_sources.loader(f"scaler.host.{package}.{module}", factor())
     return f"REQUEST = {json.dumps(request)!a}\nVERDICTS = {verdicts!a}\n{loader}{_CALL}"

@@ -28,7 +28,7 @@ from scaler.host.read.node.setup import read_new as read_setup
 from scaler.host.read.services import read as read_services
 from scaler.host.read.system import read as read_system
 from scaler.host.timeouts import limit_text, scaled
-from scaler.host.tls import connect
+from scaler.host.tls import RefusedCertificateError, connect
 
 NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
 # useradd copies these files to the home of the user etcd, which is etcd's data directory.
@@ -96,6 +96,8 @@ def reach(endpoint: str, ca: str) -> Dict[str, str]:
             version = str(server_version(connection).get("gitVersion", "")).lstrip("v")
     except socket.timeout:
         return {"endpoint": endpoint, "error": "timed out after " + limit_text(5)}
+    except RefusedCertificateError as e:
+        return {"endpoint": endpoint, "error": e.why, "remedy": e.remedy}
     except (OSError, ValueError) as e:
         return {"endpoint": endpoint, "error": str(e) or type(e).__name__}
     return {"endpoint": endpoint, "error": "", "version": version}

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
+from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
@@ -49,7 +50,7 @@ def read_quota(context: StepContext) -> int:
             hint="see the state of each member: scaler status",
         )
     quota = etcd_health.largest_quota(quotas.values())
-    return 0 if quota == etcd_health.QUOTA_BYTES else quota
+    return 0 if quota == QUOTA_BYTES else quota
 
 
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:

@@ -6,6 +6,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, ScalerError, StepError
+from scaler.facts.etcd_data import QUOTA_BYTES
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.gateways.timeouts import limit_text, scaled
@@ -33,7 +34,6 @@ EVERY_SECONDS = 1.0
 _SHORTEST_PAUSE = 0.1
 # For this long after the check before the plan, one second of stability is enough.
 FRESH_SECONDS = 30.0
-QUOTA_BYTES = 2 << 30
 MAX_FILL = 0.8
 # When planning found etcd to be stable (monotonic, seconds).
 STABLE_AT = RunState[float](lambda _: float("-inf"))

@@ -13,7 +13,7 @@ from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
 from scaler.steps.workers import daemon_pods, readiness
-from scaler.verify import checks, cluster_faults, dns, network_faults
+from scaler.verify import checks, cluster_faults, dns, network_faults, old_peer
 from scaler.verify.checks import ClusterFeatures, dual_stack
 from scaler.verify.checks.addresses import REACHES_ADDRESSES
 from scaler.verify.checks.services import DNS_ANSWERS
@@ -183,7 +183,7 @@ def _record_skipped_checks(context: RunContext, result: NodeResult, old_nodes: s
     skipped = _basic_checks(result.not_run)
     if not skipped:
         # The network is still untested if the node had no old node as its peer.
-        result = network_faults.require_old_peer(result, old_nodes, "no old node runs a test pod")
+        result = old_peer.require_old_peer(result, old_nodes, "no old node runs a test pod")
         skipped = _basic_checks(result.not_run)
     if skipped:
         check_names = ", ".join(check.check for check in skipped)

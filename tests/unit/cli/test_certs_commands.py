@@ -224,7 +224,7 @@ def test_etcd_is_not_restarted_if_that_could_cost_its_quorum(build: Build) -> No
     cluster = build()
     cluster.end_in(20, cas=True)
     cluster.etcd.stop("10.0.0.3")
-    renew("--ca", code=9)
+    renew("--ca", code=5)
     assert cluster.restarts == []
 
 

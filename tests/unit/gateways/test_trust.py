@@ -167,3 +167,12 @@ def test_a_copy_keeps_the_key_ids_by_which_openssl_tells_it_from_its_ca(tmp_path
     case = Case(alike.issue(sign("kubernetes", CA, NAMES, *ids).certificate.decode(), CA, str, NOW), CA.certificate)
     with Presenter(tmp_path, case.served) as server:
         assert https.send(Here(), HERE, [request(server, case)]) == [https.HttpResponse(status=200)]
+
+
+def test_a_host_reports_a_refused_certificate_apart_from_its_remedy(tmp_path: Path) -> None:
+    case = CASES["nsCertType, expired"]
+    with Presenter(tmp_path, case.served) as server:
+        result = host_script.run(Here(), HERE, "probe.reach", {"endpoint": server.address, "ca": case.ca.decode()})
+    reach = json.loads(result.out)
+    assert "expired" in reach["error"]
+    assert reach["remedy"] not in reach["error"]

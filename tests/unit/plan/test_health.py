@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+from unittest import mock
 
 import pytest
 
@@ -163,10 +164,10 @@ def test_missing_backends_and_etcd_servers_get_the_complete_command(plane: FakeC
 
 
 def test_a_refused_certificate_gets_its_own_remedy(tmp_path: Path) -> None:
-    why = UntrustedServerError("m1:6443", CertificateFault("it has expired", "renew it; run: scaler certs renew")).why
-    status = collect(FakeControlPlane(tmp_path, masters=1).session())
-    masters = tuple(each.model_copy(update={"ready": False, "why": why}) for each in status.masters)
-    found = problems(status.model_copy(update={"api": False, "api_why": why, "masters": masters}))
+    error = UntrustedServerError("m1:6443", CertificateFault("it has expired", "renew it; run: scaler certs renew"))
+    session = FakeControlPlane(tmp_path, masters=1).session()
+    with mock.patch.object(type(session.kube), "must_be_ready", side_effect=error):
+        found = problems(collect(session))
     assert [each.next for each in found if each.message.endswith("expired")] == [
         "renew it; run: scaler certs renew"
     ] * 2

@@ -334,6 +334,6 @@ def test_a_system_that_is_called_by_its_name_is_no_finding() -> None:
 
 
 def test_a_refused_certificate_is_not_blamed_on_firewalls() -> None:
-    error = "certificate verify failed: it has expired; remedy: renew it"
-    reach = [{"endpoint": f"192.0.2.{number}:6443", "error": error} for number in (10, 11, 12)]
+    error = "certificate verify failed: it has expired"
+    reach = [{"endpoint": f"192.0.2.{number}:6443", "error": error, "remedy": "renew it"} for number in (10, 11, 12)]
     assert [each.remedy for each in examine(subject(reach=reach)) if each.check == "reach"] == ["renew it"] * 2

@@ -39,14 +39,6 @@ def why_needed(context: StepContext, host: Host, *, stops_member: bool) -> str:
     return refusal.text if refusal else ""
 
 
-def why_member_needed(context: StepContext, host: Host | None) -> str:
-    """Return why the member cannot stop."""
-    return why_needed(context, host, stops_member=True) if host else ""
-
-
-why_master_needed = partial(why_needed, stops_member=False)
-
-
 def _member_restart(context: StepContext, host: Host) -> HostRestart:
     return HostRestart(context, host, may_stop.UPGRADE, stops_member=True, moves_leader=True, recovers=True)
 
