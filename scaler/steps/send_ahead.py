@@ -48,8 +48,9 @@ def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_nod
                 context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
 
     hosts_by_arch: dict[str, list[Host]] = {}
-    for host in without(hosts, context[SEND_LOCKS]):
-        arch = context.cluster.settings.for_host(host).kubernetes_arch
+    locks = context[SEND_LOCKS]
+    for host in without(hosts, locks):
+        arch: str = context.cluster.settings.for_host(host).kubernetes_arch
         hosts_by_arch.setdefault(arch, []).append(host)
     for arch, targets in hosts_by_arch.items():
         lock_descriptor, lock_path = tempfile.mkstemp(prefix="sending-", dir=context.scratch)

@@ -82,6 +82,8 @@ class Agents:
             raise UnreachableError(f"{host.name}: SSH does not answer", hint="check address, port and sshd")
         home = self.root / host.name
         places = {f'"{SENT_AHEAD}"': "sent", f'"{CACHE}"': "cache", f'"{RECORDS}"': "records"}
-        replaced = {old: f'"{home / new}"' for old, new in places.items()} | {"/proc/[0-9]*": f"{home}/proc/*"}
+        replaced = {old: f'"{home / new}"' for old, new in places.items()} | {
+            "if runs_etcd()": f'if runs_etcd("{home}/proc")'
+        }
         self.streams.append(stream := AgentStream(host.name, argv[-1], replaced | self.replaced.get(host.name, {})))
         return stream

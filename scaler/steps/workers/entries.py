@@ -195,7 +195,8 @@ class AddEntries:
         blocks_by_host = dict.fromkeys(names_on, new_nodes)
         for host in hosts:
             blocks_by_host[host.name] = {host.name: _block_for_new_host(host, entries, new_masters)}
-        routes = _routes(context, hosts, context[POD_CIDRS])
+        pod_cidrs = context[POD_CIDRS]
+        routes = _routes(context, hosts, pod_cidrs)
         failures = _write_entries(context, blocks_by_host, routes_on, routes)
 
         errors_on_existing = [f"on {name}: {why}" for name, why in failures.items() if name not in new_nodes]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
@@ -24,7 +25,7 @@ def reads(monkeypatch: pytest.MonkeyPatch) -> list[None]:
         counted.append(None)
         return hashlib.new("sha256")
 
-    monkeypatch.setattr(hashlib, "sha256", new)
+    monkeypatch.setattr(digests, "hashlib", SimpleNamespace(sha256=new))
     return counted
 
 
