@@ -5,9 +5,12 @@ from __future__ import annotations
 import re
 
 _LONGEST = 600
+# An older start may be that of an earlier installation.
+_LAST_STARTS = 2
 # Each start of the unit begins with one of these lines of systemd; old releases print only the unit's description.
 _START = re.compile(r"(?m)^Start(?:ing|ed) (?:\S+\.service.*|.*\.)$")
 _EXIT = re.compile(r"(?mi)^\S+\.service: main process exited, code=exited")
+_COMMAND_FAILED = re.compile(r"(?mi)^\S+\.service: control process exited.*")
 # systemd reports that a unit has failed, never why; Kubernetes components log all their flags.
 _NOISE = re.compile(r"\S+\.service: (?!Failed (at step|to ))|(Failed to start|Stopp(ed|ing)) |-- |\s|.* FLAG: ")
 _FATAL = re.compile(
@@ -24,8 +27,16 @@ _WHERE = re.compile(r"\w+\.go:\d+")
 
 def cause(log: str) -> str:
     """Return the most decisive line of the last start that logged an error, or else the last line."""
-    # An older start may be that of an earlier installation.
-    starts = [start for start in reversed(_START.split(log)) if _lines(start)][:2]
+    starts: list[str] = []
+    for start in reversed(_START.split(log)):
+        # If a command like ExecStartPre has failed, the program has not run, and its earlier errors are unrelated.
+        failed_command = _COMMAND_FAILED.search(start)
+        if _lines(start):
+            starts.append(start)
+        elif failed_command and not starts:
+            return failed_command[0]
+        if failed_command or len(starts) == _LAST_STARTS:
+            break
     lines = [line for start in starts for line in _lines(start)]
     found = [*(line for start in starts for line in _errors(start)), *filter(_TELLING.search, lines), *lines, ""]
     return found[0].partition(',"stacktrace"')[0][:_LONGEST]

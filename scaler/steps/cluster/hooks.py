@@ -69,7 +69,9 @@ class HooksAfter(_RunHooks, NoUndo):
 
 def check_programs(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the program of a hook in ``plan`` is missing."""
-    names = {name for spec in plan.steps for name in spec.hooks}
+    names: set[str] = set()
+    for step in plan.steps:
+        names.update(step.hooks)
     for hook in cluster.settings.hooks:
         if hook.name in names:
             process.must_exist(f"hook {hook.name}", hook.command[0], cluster.directory)

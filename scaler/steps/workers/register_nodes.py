@@ -150,7 +150,9 @@ def _kept_cidrs(plan: Plan, host: Host) -> tuple[str, ...]:
 
 def _kept_cidrs_must_be_free(context: StepContext, hosts: Sequence[Host]) -> None:
     """Raise StepError if a Node has got a host's pod CIDR since the plan; the API server would accept it twice."""
-    kept = [cidr for host in hosts for cidr in _kept_cidrs(context.plan, host)]
+    kept: list[str] = []
+    for host in hosts:
+        kept += _kept_cidrs(context.plan, host)
     if not kept:
         return
     for node in nodes(context.kube):
