@@ -182,7 +182,7 @@ def test_a_job_waits_beyond_the_usual_time_for_a_shrink_that_is_still_running(
     with own.killed(before("nodes_drained")):
         own.timer("down", "02 20:00")
     (run,) = own.unfinished()
-    for module in ("scaler.engine.history", "scaler.jobs.running.takeover"):
+    for module in ("scaler.engine.history", "scaler.jobs.running.journals", "scaler.jobs.running.takeover"):
         monkeypatch.setattr(f"{module}.is_open", lambda path: path.stem == run["run"] and own.clock.now().hour < 7)
     record = own.timer("up", "03 06:30")
     assert (record["closed"], record["ended"][11:16], own.size()) == ([run["run"]], "07:00", 3)
