@@ -218,16 +218,18 @@ class Session(Runner):
         """Return the load balancers that were found to be down, with the reason."""
         return {name: error.message for name, error in self.balancers_down.items()}
 
+    def with_skipped_balancers(self, plan: Plan, warnings: Sequence[str] = ()) -> Plan:
+        """Return ``plan`` with the load balancers that are down, and with further ``warnings``."""
+        return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": self.skipped_balancers})
+
     def with_balancers(self, plan: Plan) -> Plan:
         """Check the load balancers that ``plan`` uses; return it with the warnings, and the files that it edits."""
         if not balancer_checks.uses_balancers(plan):
             return plan
         context = self.context(plan)
-        warnings = list(plan.warnings)
-        if not plan.without_api:
-            warnings += balancer_checks.inspect(context)
+        warnings = [] if plan.without_api else list(balancer_checks.inspect(context))
         plan_with_files = balancer_files.add_to_plan(context, self.ssh)
-        return plan_with_files.model_copy(update={"warnings": tuple(warnings), "skipped": self.skipped_balancers})
+        return self.with_skipped_balancers(plan_with_files, warnings)
 
     def check(self, plan: AnyPlan) -> None:
         """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.

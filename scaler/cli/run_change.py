@@ -148,7 +148,8 @@ class ChangeCommand:
             data["renew_before"] = renew_before.isoformat()
 
         def show() -> None:
-            outcome.show(run, verbose=self.flags.verbose)
+            lost = [host.name for host in plan.leaving] if plan.restore else []
+            outcome.show(run, verbose=self.flags.verbose, lost=lost)
             if renew_before:
                 renewal_notice.show(cluster, renew_before)
 
@@ -207,7 +208,7 @@ def _combine_rounds(rounds: Sequence[Round]) -> dict[str, Any]:
 
 
 def _merge_results(results: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return the last of ``results``, with the hosts and the warnings of all."""
+    """Return the last of ``results``, with the hosts and the warnings of all; a replaced host has not failed."""
     merged = dict(results[-1])
     merged["changed"] = any(result["changed"] for result in results)
     for key in ("added", "removed", "rebooted", "warnings"):
@@ -218,4 +219,7 @@ def _merge_results(results: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
         merged[key] = {}
         for result in results:
             merged[key] |= result[key]
+    for name in merged["removed"]:
+        if why := merged["failed"].pop(name, ""):
+            merged["warnings"].append(f"{name} is replaced: {why}")
     return merged

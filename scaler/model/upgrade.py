@@ -42,6 +42,8 @@ class HostUpgrade(Value):
     files: dict[str, str] = Field(default={})
     variables: dict[str, str | bool] = Field(default={})
     overwritten: tuple[str, ...] = ()
+    # The components that an earlier run has restarted with their new version, but not verified. They are only shown.
+    unverified: tuple[str, ...] = Field(default=(), exclude=True)
 
     def among(self, components: Collection[str]) -> tuple[str, ...]:
         """Return those of ``components`` that are upgraded."""

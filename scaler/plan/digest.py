@@ -14,6 +14,7 @@ from pathlib import Path
 from pydantic import BaseModel, SecretStr
 
 from scaler.model import certificates, clouds, etcd_data, inventory, node_marks, pools, power, redaction, worker_model
+from scaler.model.upgrade import HostUpgrade
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.plan import AnyPlan, FromModel, Plan
 from scaler.plan.standby import Sizing
@@ -29,6 +30,7 @@ IGNORED: dict[type[BaseModel], set[str]] = {
     certificates.Renewal: {"left", "away"},
     etcd_data.Restore: {"began"},
     EndpointChange: {"away", "local_files"},
+    HostUpgrade: {"unverified"},
     pools.Operation: {"started", "request", "troubles"},
     # The fingerprint identifies a certificate; its place can be a path of this machine.
     certificates.DueCertificate: {"what", "new_ends", "reason"},

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 import yaml
 
 from scaler.errors import UnreachableError
+from scaler.gateways.local.store import Store
 from scaler.gateways.ssh import SshResult
 from scaler.host.change.api_server import PLACE
 from scaler.host.read import parity
@@ -35,7 +36,6 @@ from tests.fakes.ssh import FakeMachine, request_of, returned
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from scaler.gateways.local.store import Store
     from scaler.model.inventory import Cluster, Host
 
 # The steps of add-master on a cluster that scaler built, before and after those of the node.
@@ -255,7 +255,10 @@ class FakeControlPlane:
             cluster=self.context.cluster,
             ssh=cast("Any", self.fakes.ssh),
             playbooks=cast("Any", self.fakes.playbooks),
-            store=cast("Store", VerifiedStore(self.directory, f"Kubernetes v{self.settings.kubernetes_version}")),
+            store=cast(
+                "Store",
+                VerifiedStore(self.directory, f"Kubernetes v{self.settings.kubernetes_version}", Store(self.settings)),
+            ),
             clock=cast("Any", self.fakes.clock),
             scratch=scratch,
         )

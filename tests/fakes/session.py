@@ -67,12 +67,18 @@ def facts(host: Host, **more: Any) -> dict[str, Any]:
 class VerifiedStore:
     """A store that has everything; its kubelet says the version it is defaults to say."""
 
-    def __init__(self, directory: Path, kubelet_version: str) -> None:
+    def __init__(self, directory: Path, kubelet_version: str, real: Store | None = None) -> None:
         self.root = directory
+        self._real = real
+        self.from_releases = real is not None and real.from_releases
         self.error: Exception | None = None
         self._kubelet = directory / "kubelet"
         self._kubelet.write_text(f"#!/bin/sh\necho '{kubelet_version}'\n", encoding="utf-8")
         self._kubelet.chmod(0o755)
+
+    @property
+    def manifest(self) -> dict[str, str]:
+        return self._real.manifest if self._real else {}
 
     def verify(self, binaries: Iterable[Binary], progress: Callable[[str], None]) -> None:
         del binaries, progress

@@ -8,7 +8,6 @@ from scaler.drivers.lb import API_SERVER_PORT
 from scaler.engine import history
 from scaler.errors import GuardError, InputError
 from scaler.gateways import dns
-from scaler.gateways.inventory import fenced
 from scaler.gateways.kube import endpoint
 from scaler.gateways.parallel import run_each
 from scaler.model.endpoints import is_loopback
@@ -90,12 +89,6 @@ def moves_from_lost(cluster: Cluster, lost: Sequence[Host], new: str) -> tuple[E
 def lost_owner(cluster: Cluster, lost: Sequence[Host]) -> str:
     """Return the ``lost`` master whose own address is the endpoint of the nodes; empty if there is none."""
     return _master_at(cluster, cluster.settings.api_endpoint, lost) if _nodes_use_endpoint(cluster) else ""
-
-
-def fenced_owner(cluster: Cluster) -> str:
-    """Return the fenced host whose own address is the endpoint of the nodes; empty if there is none."""
-    lost = [fenced.host_at(name, address) for address, name in fenced.read_lost(cluster).items()]
-    return lost_owner(cluster, lost)
 
 
 def _servers(cluster: Cluster) -> dict[Setting, str]:

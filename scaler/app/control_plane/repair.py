@@ -64,7 +64,7 @@ def plan_repair(session: Session, group: Group, hosts: Sequence[Host], progress:
         plan = master_nodes.add_to_plan(session, plan, hosts, progress)
     plan = etcd_clients.add_to_plan(session, plan)
     changing = () if plan.empty else tuple(hosts)
-    plan = plan.model_copy(update={"hosts": changing, "skipped": session.skipped_balancers})
+    plan = session.with_skipped_balancers(plan.model_copy(update={"hosts": changing}))
     return balancer_files.add_to_plan(session.context(plan), session.ssh)
 
 

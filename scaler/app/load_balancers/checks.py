@@ -53,8 +53,7 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
         _add_recheck(session, target, plan, plan.host(name))
 
     warnings += member_lists.balancer_warnings(plan, target, session.balancers_down)
-    update = {"warnings": (*plan.warnings, *warnings), "skipped": session.skipped_balancers}
-    return prepare_hosts.extend_step(plan, to_prepare).model_copy(update=update)
+    return session.with_skipped_balancers(prepare_hosts.extend_step(plan, to_prepare), warnings)
 
 
 def _check_host(session: Session, target: Cluster, plan: Plan, host: Host, facts: BalancerFacts) -> list[Finding]:

@@ -53,9 +53,7 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
         warnings += member_lists.balancer_warnings(plan, cluster, session.balancers_down)
         warnings += single_point_warnings(target)
     absent = tuple(name for name in names if cluster.host_named(name) not in hosts)
-    return plan.model_copy(
-        update={"present": absent, "warnings": tuple(warnings), "skipped": session.skipped_balancers}
-    )
+    return session.with_skipped_balancers(plan.model_copy(update={"present": absent}), warnings)
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -62,14 +62,16 @@ def collect(session: Session) -> Status:
     balancer_on = {balancer.host.name: balancer for balancer in queried if balancer.host is not None}
     snapshots = {name: HostSnapshot() for name in hosts}
     api = status_api.ApiSnapshot(why=timeout_error(SECONDS).message)
-    work: dict[str, Callable[[], Any]] = {"api": partial(status_api.inspect, session, api)}
+    lost = fenced.read_lost(cluster)
+    fenced_hosts = [fenced.host_at(name, address) for address, name in lost.items()]
+    work: dict[str, Callable[[], Any]] = {"api": partial(status_api.inspect, session, api, fenced_hosts)}
     work["dns"] = partial(resolve_names, [cluster.settings.api_host])
     for name, host in hosts.items():
         work[f"host {name}"] = partial(status_hosts.inspect, session, host, balancer_on.get(name), snapshots[name])
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, cluster.settings.api_server_port)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
-    work["returned"] = partial(status_hosts.returned_hosts, session, fenced.read_lost(cluster))
+    work["returned"] = partial(status_hosts.returned_hosts, session, lost)
     end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:

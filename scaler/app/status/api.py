@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler.app import pod_addresses
-from scaler.app.control_plane.endpoint import fenced_owner
+from scaler.app.control_plane.endpoint import lost_owner
 from scaler.drivers import cni
 from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
@@ -57,14 +57,14 @@ class ApiSnapshot:
     shared_addresses: tuple[SharedAddress, ...] = ()
 
 
-def inspect(session: Session, snapshot: ApiSnapshot) -> None:
+def inspect(session: Session, snapshot: ApiSnapshot, fenced_hosts: Sequence[Host]) -> None:
     """Query whether the endpoint and every API server are ready, and read the rest from the first one that is."""
     cluster, endpoint = session.cluster, session.kube.within(_REQUEST_SECONDS)
     clients = {"": endpoint} | {
         m.name: endpoint.at(cluster.settings.endpoint_for(m, master=True)) for m in cluster.masters
     }
     results = run_each(clients, lambda name: _ready_version(clients[name]), seconds=2 * _REQUEST_SECONDS)
-    if lost := fenced_owner(cluster):
+    if lost := lost_owner(cluster, fenced_hosts):
         # The restore has moved the kubeconfig to another master, but not the nodes.
         results[""] = UnreachableError(f"it leads to {lost}, which a restore has fenced")
         snapshot.endpoint_fenced = True

@@ -15,7 +15,7 @@ from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, 
 from scaler.plan.membership import MembershipTable
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Collection, Iterator, Mapping
 
     from scaler.engine.run import Outcome
     from scaler.plan.plan import Plan
@@ -81,12 +81,16 @@ def _failure_reasons(failed: Mapping[str, str], outcome: Outcome | None) -> Iter
             yield name, f"{name}: skipped: the run stopped earlier"
 
 
-def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
-    """Print the hosts that succeeded, the notes of the steps, warnings, and the work that is left for later."""
+def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str] = ()) -> None:
+    """Print the hosts that succeeded, the notes of the steps, warnings, and the work that is left for later.
+
+    The ``lost`` hosts of a restore are not listed as done.
+    """
     if outcome is None:
         return
-    if outcome.succeeded:
-        hosts = shown(host_list(outcome.succeeded), verbose=verbose)
+    succeeded = [name for name in outcome.succeeded if name not in lost]
+    if succeeded:
+        hosts = shown(host_list(succeeded), verbose=verbose)
         seconds = sum(outcome.seconds.values())
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
     _show_measures(outcome.measures, verbose=verbose)

@@ -72,22 +72,28 @@ class Store:
         remote = self._source.startswith(("http://", "https://"))
         self.root = cache_dir() / "store" if remote else Path(self._source.removeprefix("file://"))
         self._remote = self._source.rstrip("/") if remote else None
-        self._from_releases = self._remote == type(settings).model_fields["binaries"].default
+        self.from_releases = self._remote == type(settings).model_fields["binaries"].default
         self._seen: dict[Binary, Path] = {}
         self._downloading = threading.Lock()
 
     @cached_property
-    def _manifest(self) -> dict[str, str]:
+    def manifest(self) -> dict[str, str]:
+        """The digests that the manifest has, by their paths in the store."""
         return read_manifest(self._manifest_file, hint=f"add the published digests: {self._adds}")
+
+    @cached_property
+    def _digests(self) -> dict[str, str]:
+        """The digests of the manifest, and those that ``trust`` has added."""
+        return dict(self.manifest)
 
     def trust(self, digests: Mapping[str, str]) -> None:
         """Use published ``digests`` too, by path, before they are written to the manifest."""
-        self._manifest.update(digests)
+        self._digests.update(digests)
 
     def digest(self, binary: Binary) -> str:
         """Return the SHA-256 of ``binary`` from the manifest."""
         try:
-            return self._manifest[binary.path]
+            return self._digests[binary.path]
         except KeyError:
             raise IntegrityError(
                 f"{self._manifest_file} has no digest for {binary.path}",
@@ -99,11 +105,11 @@ class Store:
         """Return ``binary`` on the inventory's mirror; empty without one, or if only this machine can use it."""
         url = urlsplit(self._remote or "")
         only_here = url.username or url.query or _LOOPBACK.fullmatch(url.hostname or "localhost")
-        return "" if only_here or self._from_releases else f"{self._remote}/{binary.release_path}"
+        return "" if only_here or self.from_releases else f"{self._remote}/{binary.release_path}"
 
     def here(self, binary: Binary) -> Path | None:
         """Return the verified file of ``binary``; None if it has no digest, or is not on this machine yet."""
-        known = self._manifest_file.is_file() and binary.path in self._manifest and (self.root / binary.path).is_file()
+        known = self._manifest_file.is_file() and binary.path in self._digests and (self.root / binary.path).is_file()
         return self.path(binary) if known else None
 
     def path(self, binary: Binary, progress: Callable[[str], None] = lambda _: None) -> Path:
@@ -129,7 +135,7 @@ class Store:
         if self._remote is None:
             raise InputError(f"{path} does not exist", hint="fill the store, or set 'binaries' to a mirror")
         try:
-            if self._from_releases:
+            if self.from_releases:
                 self._download_release(binary, progress)
             else:
                 releases.download(f"{self._remote}/{binary.release_path}", path, self.digest(binary), progress)
@@ -153,7 +159,7 @@ class Store:
                 )
             path.parent.mkdir(parents=True, exist_ok=True)
             for file in list(fresh.iterdir()):
-                place, digest = path.with_name(file.name), self._manifest.get(binary._replace(name=file.name).path)
+                place, digest = path.with_name(file.name), self._digests.get(binary._replace(name=file.name).path)
                 if digest and not place.exists() and sha256(file) == digest:
                     file.replace(place)
 
@@ -164,7 +170,7 @@ class Store:
             what = new[0].path if len(new) == 1 else f"the digests of {len(new)} binaries"
             progress(Detail(f"verifying {what}"))
         for binary in new:
-            if self._remote and binary.path in self._manifest and not (self.root / binary.path).is_file():
+            if self._remote and binary.path in self._digests and not (self.root / binary.path).is_file():
                 progress(f"downloading {binary.path}")
             self.path(binary, progress)
 

@@ -33,6 +33,7 @@ def prepare(
     cluster = session.cluster
     wanted, hosts = target.choose(cluster, options)
     away = direct_api.connect(session)
+    target.must_keep_old_vip(cluster, wanted, away)
     if wanted.on_masters and wanted.installs_balancers:
         wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in without(hosts, away))})
     earlier, change = unfinished.continued(cluster, wanted)

@@ -15,7 +15,7 @@ from scaler.model.names import Address, Endpoint
 from scaler.plan.endpoint_change import EndpointChange
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from scaler.model.inventory import Cluster, Host
 
@@ -66,7 +66,7 @@ def choose(cluster: Cluster, options: EndpointOptions) -> tuple[EndpointChange, 
         new = join_host_port(options.vip or hosts[0].address, _port(cluster, hosts, options.vip))
     names, same = tuple(host.name for host in hosts), new == settings.api_endpoint
     if not same and not options.address:
-        _must_be_installable(cluster, sorted(present.intersection(names)))
+        _must_be_installable(cluster)
     change = EndpointChange(
         old=settings.api_endpoint,
         new=new,
@@ -107,16 +107,23 @@ def _balancers_at(cluster: Cluster, endpoint: str) -> Sequence[Host]:
     return cluster.loadbalancers if through_balancers else ()
 
 
-def _must_be_installable(cluster: Cluster, staying: Sequence[str]) -> None:
+def _must_be_installable(cluster: Cluster) -> None:
     settings = cluster.settings
     if settings.loadbalancer in {"local", "external"}:
         raise InputError(
             f"with loadbalancer: {settings.loadbalancer}, scaler sets up no shared load balancer",
             hint="name a load balancer of your site with --address HOST:PORT",
         )
-    if staying and settings.vip:
+
+
+def must_keep_old_vip(cluster: Cluster, change: EndpointChange, away: Collection[str]) -> None:
+    """Refuse a new endpoint on the load balancers of the present VIP; the hint names a master that is not ``away``."""
+    settings = cluster.settings
+    staying = sorted(host.name for host in cluster.loadbalancers if host.name in change.balancers)
+    if change.installs_balancers and staying and settings.vip:
+        running = next(master for master in cluster.masters if master.name not in away)
         raise GuardError(
             f"{', '.join(staying)} cannot serve a new endpoint while clients use the VIP {settings.vip} there",
             hint="name other hosts with --loadbalancers; or first move the clients to any running master: "
-            f"scaler set-endpoint --address {settings.endpoint_for(cluster.masters[0], master=True)}",
+            f"scaler set-endpoint --address {settings.endpoint_for(running, master=True)}",
         )

@@ -281,7 +281,7 @@ def _with_balancers(session: Session, plan: Plan) -> Plan:
     if lost and not has_balancers and not find_owner(cluster.masters, cluster.settings.api_host, ()):
         names = host_list(host.name for host in lost)
         warnings.append(f"scaler manages no load balancer: first remove {names} from {cluster.settings.api_endpoint}")
-    return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": session.skipped_balancers})
+    return session.with_skipped_balancers(plan, warnings)
 
 
 def _must_set_etcd_servers(session: Session, found: HostSurvey, restore: Restore) -> None:

@@ -10,7 +10,6 @@ from scaler.app.control_plane import balancer_checks
 from scaler.app.inventory import digests
 from scaler.drivers import installer
 from scaler.errors import GuardError, IntegrityError, NotOfferedError, PreflightError
-from scaler.gateways.local.store import Binary, read_manifest
 from scaler.gateways.ssh import on_each
 from scaler.install.binaries import needed_binaries
 from scaler.maintenance.upgrade import recipe
@@ -26,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.app.session import Session
+    from scaler.gateways.local.store import Binary
     from scaler.maintenance.upgrade.facts import HostComponents
     from scaler.model.inventory import Cluster
     from scaler.model.state import ClusterState
@@ -137,7 +137,8 @@ def fetch_binaries(
     The manifest stays as it is. The result also has the digests for hosts that join later.
     """
     settings = upgrade.applied_to(session.cluster.settings)
-    known, binaries = read_manifest(settings.binaries_manifest), list(binaries)
+    known = session.store.manifest
+    binaries = list(binaries)
     later = needed_binaries(session.cluster.model_copy(update={"settings": settings}))
     new = set(later) - set(needed_binaries(session.cluster))
     missing = tuple(sorted(each for each in {*binaries, *new} if each.path not in known))

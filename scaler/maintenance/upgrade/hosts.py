@@ -107,7 +107,13 @@ class HostCheck:
         own = {path for name in pending for path in component_files.text_files(name)}
         warnings += [f"{path} was changed by hand, and is replaced; a copy is kept" for path in overwritten]
         warnings += [f"{path} was changed by hand, and is kept" for path in (own - replaced) & {*installed.edited}]
-        change = HostUpgrade(components=tuple(pending), files=files, variables=self._variables, overwritten=overwritten)
+        change = HostUpgrade(
+            components=tuple(pending),
+            files=files,
+            variables=self._variables,
+            overwritten=overwritten,
+            unverified=tuple(filter(self._runs_new_version, pending)),
+        )
         return CheckedHost(change, sorted(errors), sorted(warnings))
 
     def _wanted(self, name: str) -> str:
@@ -117,6 +123,13 @@ class HostCheck:
         if project_of(name) not in self._upgrade.versions:
             return False
         return parts(next(iter(self._installed.versions_of(name)), "")) < parts(self._wanted(name))
+
+    def _runs_new_version(self, name: str) -> bool:
+        """Return whether a component needs neither new binaries nor a restart; runc has no unit to restart."""
+        if self._is_outdated(name):
+            return False
+        unit = self._units.get(name)
+        return unit is None or (bool(unit.running) and unit.running == unit.version)
 
     def _may_overwrite(self, path: str) -> bool:
         return any(fnmatchcase(path, pattern) for pattern in self._patterns)

@@ -9,7 +9,6 @@ from scaler.app.workers.scale import find_pool
 from scaler.engine import history
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways import kube
-from scaler.gateways.local.store import read_manifest
 from scaler.gateways.ssh import on_each
 from scaler.install import component_files
 from scaler.maintenance.reboot import workloads
@@ -124,8 +123,8 @@ class _Planner:
 
     def _choose_versions(self) -> Upgrade:
         settings = self.cluster.settings
-        own_store = settings.binaries != type(settings).model_fields["binaries"].default
-        patches = Patches(read_manifest(settings.binaries_manifest), own_store=own_store)
+        store = self.session.store
+        patches = Patches(store.manifest, own_store=not store.from_releases)
         running = {project_of(name): checks.found_versions(self.found, name) for name in (*MEMBER, *API_SERVER)}
         chosen = choose(self.request.versions, settings, running, patches)
         before = {

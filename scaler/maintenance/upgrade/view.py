@@ -118,8 +118,11 @@ def _host_edits(upgrade: Upgrade) -> Iterator[PlannedEdit]:
     """Yield the components that are installed and the files that are written, each with all its hosts."""
     hosts_by_text: dict[str, list[str]] = {}
     for name, change in upgrade.hosts.items():
-        if change.components:
-            hosts_by_text.setdefault(f"install and restart {', '.join(change.components)}", []).append(name)
+        if change.unverified:
+            hosts_by_text.setdefault(f"verify {', '.join(change.unverified)} (already upgraded)", []).append(name)
+        outdated = [component for component in change.components if component not in change.unverified]
+        if outdated:
+            hosts_by_text.setdefault(f"install and restart {', '.join(outdated)}", []).append(name)
         for path, lines in change.files.items():
             hosts_by_text.setdefault(f"write {path}: {lines}", []).append(name)
     for text, names in hosts_by_text.items():

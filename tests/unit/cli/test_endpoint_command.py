@@ -343,3 +343,18 @@ def test_killed_at_each_event_the_move_is_resumed_or_rolled_back(
             change("runs", "resume")
         must_be_moved(cluster, new)
     assert number > 30
+
+
+def test_an_api_server_that_lacks_members_of_etcd_is_left_for_add_master(build: Build) -> None:
+    cluster = build(masters=3)
+    cluster.machines["m1"].lists = cluster.machines["m1"].lists[:1]
+    later = move()["later"]
+    assert later["m1"] == naming("--etcd-servers", "scaler add-master m1")
+    assert "m2" not in later
+
+
+def test_the_way_to_another_vip_leads_through_a_master_that_runs(build: Build) -> None:
+    cluster = build(masters=3)
+    move()
+    cluster.power("m1", on=False)
+    assert move("--vip", "10.0.0.97", ok=False)["hint"] == naming("--address 10.0.0.2:6443")

@@ -128,6 +128,8 @@ def test_a_worker_that_a_reboot_does_not_help_is_replaced(fleet: FakeReboots) ->
     break_nodes(fleet, "w1")
     code, data = change("repair")
     assert (code, fleet.log, data["added"], data["removed"]) == (0, ["w1"], ["w6"], ["w1"]), data
+    assert data["failed"] == {}
+    assert naming("w1", "is replaced") in data["warnings"]
     assert run_json("runs", "list", "--unfinished")["data"]["runs"] == []
 
 

@@ -133,3 +133,16 @@ def test_status_names_the_nodes_that_are_behind_and_the_command_for_them() -> No
 @pytest.mark.usefixtures("cluster")
 def test_the_plan_warns_of_a_host_whose_containerd_skips_a_release() -> None:
     assert printed("--to", OLD, "--with", "containerd=2.1") == naming("no upgrade from 1.7 to 2.1")
+
+
+@pytest.mark.parametrize(("crashes", "action"), [(False, "verify"), (True, "install and restart")])
+def test_a_resumed_plan_announces_no_restart_of_a_component_that_runs_its_new_version(
+    cluster: UpgradingCluster, *, crashes: bool, action: str
+) -> None:
+    restart = f"w1 kubelet {PATCH}"
+    if crashes:
+        cluster.crashes.add(restart)
+    kill_after(cluster, restart, "--to", PATCH)
+    plan = printed("--to", PATCH)
+    assert f"{action} kubelet" in plan
+    assert ("w1: verify" in plan) is not crashes

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError
-from scaler.facts import api_clients
+from scaler.facts import api_clients, running
 from scaler.gateways.ssh import on_each
 from scaler.host.read.api_clients import source_address
 from scaler.maintenance.certs.steps.renew import on_reachable
@@ -15,9 +15,10 @@ from scaler.maintenance.endpoint.steps import edits
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.departure import Departure, group_hosts
 from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from scaler.model.inventory import Host
     from scaler.plan.endpoint_change import EndpointChange
@@ -42,6 +43,8 @@ class FinishMove(FixedDescription, NoUndo):
             context.postpone(name, f"once no client uses its load balancer: scaler remove-loadbalancer {name}")
         for master in without(context.masters, change.balancers) if change.on_masters else ():
             context.postpone(master.name, f"to let it hold the VIP: scaler add-loadbalancer {master.name}")
+        for name in _masters_lacking_members(context, change):
+            context.postpone(name, f"its --etcd-servers lacks members; to add them: scaler add-master {name}")
         if change.old != change.new:
             context.postpone(
                 "kubeconfigs", f"those of people and pipelines still name {change.old}: write {change.new}"
@@ -51,6 +54,18 @@ class FinishMove(FixedDescription, NoUndo):
         if lines := group_hosts(first and first & _direct_clients(context, change)):
             context.postpone("clients", "\n  ".join([f"connected to a master directly; use {change.new}:", *lines]))
         return on_reachable(context, reached, partial(edits.delete_record, context), change.command)
+
+
+def _masters_lacking_members(context: StepContext, change: EndpointChange) -> Iterator[str]:
+    """Yield the masters whose API server uses only some members of etcd, and can now be restarted.
+
+    add-master does not restart an API server while it is the endpoint.
+    """
+    members = {client_url(host) for host in context.cluster.etcd}
+    masters = [master for master in without(context.masters, change.away) if change.name not in master.aliases]
+    for name, flags in on_each(masters, partial(running.read_flags, context.ssh)).items():
+        if not isinstance(flags, ScalerError) and flags.etcd_servers and set(flags.etcd_servers) < members:
+            yield name
 
 
 def _direct_clients(context: StepContext, change: EndpointChange) -> set[tuple[str, str]]:

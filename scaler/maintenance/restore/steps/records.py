@@ -43,17 +43,29 @@ class DeleteOldJournals(FixedDescription, NoUndo):
     """Ensure that no journal of the snapshot counts as an unfinished run, or as a change that the inventory lacks."""
 
     title = "Delete the snapshot's outdated journals"
-    description = ("Delete the shared journals that are unfinished or name hosts; each machine keeps its own.",)
+    description = ("Delete the shared journals that are unfinished or outdated; each machine keeps its own.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete their Secrets: the journals that ended or corrected them were lost."""
         del hosts
         for run, each in journals.list_stored(context.kube).items():
             summary = each.summary
-            outdated = each.needed or summary.inventory or summary.balancers or summary.endpoint
+            outdated = each.needed or summary.endpoint or not _matches_inventory(context, summary)
             if outdated and summary.order < restore_of(context).began and run not in context.runs:
                 journals.delete(context.kube, run)
         return {}
+
+
+def _matches_inventory(context: StepContext, summary: journals.JournalSummary) -> bool:
+    """Return whether a run's changes of the inventory still hold; other machines check their inventory by them."""
+    lost_or_rebuilt = {*context.plan.dead, *restore_of(context).rebuilt}
+    for change in (*summary.inventory, *summary.balancers):
+        listed = {host.name for host in getattr(context.cluster, change.group)}
+        for name in change.hosts:
+            is_listed = name in listed
+            if is_listed != change.joins or name in lost_or_rebuilt:
+                return False
+    return True
 
 
 class WriteRebuiltHosts(FixedDescription, NoUndo):

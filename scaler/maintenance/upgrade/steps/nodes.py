@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
 from scaler.gateways.kube import nodes
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
@@ -19,6 +20,7 @@ from scaler.steps.units import failing_units
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.facts.components.collect import Unit
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
@@ -54,23 +56,38 @@ class UpgradeNode(FixedDescription):
 
 
 def _must_work(context: StepContext, host: Host) -> None:
-    if why := converge(context.clock, partial(_why_not_working, context, host), timeout=READY_SECONDS, every=1.0):
-        raise StepError(f"{why} {limit_text(READY_SECONDS)} after its restart{failing_units(context, host)}")
+    """Wait until the node works with its installed versions; raises StepError if it does not."""
+    why = converge(context.clock, partial(_why_not_working, context, host), timeout=READY_SECONDS, every=1.0)
+    if not why:
+        return
+    # A unit that does not run explains more than the state of the Node.
+    with suppress(ScalerError):
+        why = _why_not_running(components.read_units(context, host, NODE)) or why
+    raise StepError(f"{why} {limit_text(READY_SECONDS)} after its restart{failing_units(context, host)}")
 
 
 def _why_not_working(context: StepContext, host: Host) -> str:
-    units = components.read_units(context, host, NODE)
-    if stopped := [unit.component for unit in units if not unit.running or unit.running != unit.version]:
-        return f"{stopped[0]} does not run"
+    """Return why the node does not work yet; its units are read over SSH only once the API shows it as Ready."""
     # A Node stays Ready for a while after its kubelet has stopped.
     if error := catch_error(lambda: context.kube.within(5).probe_kubelet(host.name)):
         return f"the kubelet does not answer ({error.message})"
-    for node in nodes(context.kube, [host.name]):
-        reported = node.status.info.kubelet_version
-        if any(unit.component == "kubelet" and parts(unit.version) != parts(reported) for unit in units):
-            return f"the Node still has the version {reported}"
-        return "" if node.ready else f"the node is not Ready ({node.why_not_ready})"
-    return "the Node is deleted"
+    node = next(iter(nodes(context.kube, [host.name])), None)
+    if node is None:
+        return "the Node is deleted"
+    if not node.ready:
+        return f"the node is not Ready ({node.why_not_ready})"
+
+    units = components.read_units(context, host, NODE)
+    reported = node.status.info.kubelet_version
+    if any(unit.component == "kubelet" and parts(unit.version) != parts(reported) for unit in units):
+        return f"the Node still has the version {reported}"
+    return _why_not_running(units)
+
+
+def _why_not_running(units: Sequence[Unit]) -> str:
+    """Return which of ``units`` does not run its installed version; empty if all do."""
+    stopped = [unit.component for unit in units if not unit.running or unit.running != unit.version]
+    return f"{stopped[0]} does not run" if stopped else ""
 
 
 UPGRADE_NODE = UpgradeNode()

@@ -186,3 +186,19 @@ def test_a_new_master_at_a_fenced_address_lifts_that_fence(build: Build) -> None
     assert list(fenced.read(cluster.context.cluster).values()) == ["m2", "m3"]
     run("remove-master", "m4")
     assert cluster.fences["m4"] == []
+
+
+def test_the_lost_hosts_are_not_listed_as_done(build: Build) -> None:
+    build().power_off("m2", "m3")
+    assert "done: m1 (" in invoke_cli("restore", "--dead", "m2,m3", "--yes").output
+
+
+def test_an_inventory_from_before_the_snapshot_is_still_refused(build: Build) -> None:
+    cluster = build("w4", "w5")
+    hosts_file = cluster.context.cluster.hosts_file
+    outdated = hosts_file.read_text()
+    run("add-node", "w4")
+    cluster.fakes.clock.sleep(5)
+    run("restore", "--snapshot", save(cluster))
+    hosts_file.write_text(outdated)
+    assert run("add-node", "w5", code=3)["message"] == naming("added w4")
