@@ -148,7 +148,8 @@ class ChangeCommand:
             data["renew_before"] = renew_before.isoformat()
 
         def show() -> None:
-            lost = [host.name for host in plan.leaving] if plan.restore else []
+            # Maintenance removes only hosts that are permanently lost.
+            lost = [host.name for host in plan.leaving] if plan.kind.effect == "maintenance" else []
             outcome.show(run, verbose=self.flags.verbose, lost=lost)
             if renew_before:
                 renewal_notice.show(cluster, renew_before)

@@ -46,6 +46,8 @@ if TYPE_CHECKING:
 
 # The API may not answer for a moment after a load balancer lost a master, or while a VIP moves.
 API_SECONDS = 30.0
+# The wait for etcd if the members that are not named as dead are too few for a quorum.
+_MINORITY_SECONDS = 5.0
 RESTORE = (
     "without quorum no member can be removed and nothing can be written. Start the failed members if you can; "
     "otherwise restore the control plane: scaler restore --plan"
@@ -79,7 +81,9 @@ def inspect(
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     remaining = without(session, hosts) if dead else session
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
-    with _stable_etcd(remaining, () if joining else hosts, group) as etcd:
+    is_minority = len(remaining.cluster.etcd) < quorum.quorum(len(cluster.etcd))
+    timeout = _MINORITY_SECONDS if dead and is_minority else etcd_health.TIMEOUT_SECONDS
+    with _stable_etcd(remaining, () if joining else hosts, group, timeout) as etcd:
         session.stable_at = session.clock.monotonic()
         voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
         try:
@@ -188,9 +192,9 @@ def without(session: Session, hosts: Sequence[Host]) -> Session:
 
 
 @contextmanager
-def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group) -> Iterator[EtcdState]:
+def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group, timeout: float) -> Iterator[EtcdState]:
     """Yield the state of etcd once it is healthy; the block runs while scaler waits to see that it stays so."""
-    state = _wait_for_etcd(session, hosts, group, hold=0)
+    state = _wait_for_etcd(session, hosts, group, hold=0, timeout=timeout)
     with Threads(1) as pool:
         held = pool.submit(_wait_for_etcd, session, hosts, group, hold=etcd_health.HOLD_SECONDS)
         try:
@@ -202,11 +206,15 @@ def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group) -> Itera
         held.result()
 
 
-def _wait_for_etcd(session: Session, hosts: Sequence[Host], group: Group, *, hold: float) -> EtcdState:
+def _wait_for_etcd(
+    session: Session, hosts: Sequence[Host], group: Group, *, hold: float, timeout: float = etcd_health.TIMEOUT_SECONDS
+) -> EtcdState:
     """Wait until etcd is stable for ``hold`` seconds, apart from the members that are removed; return its state."""
     going = [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.own_etcd else []
     try:
-        return etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members(), hold=hold, going=going)
+        return etcd_health.wait_until_stable(
+            session.etcd, session.clock, session.own_members(), hold=hold, going=going, timeout=timeout
+        )
     except etcd_health.UnstableError as e:
         if e.reason not in {etcd_health.Reason.UNKNOWN, etcd_health.Reason.NO_QUORUM}:
             raise

@@ -198,16 +198,17 @@ def wait_until_stable(
     *,
     hold: float = HOLD_SECONDS,
     going: Collection[str] | None = None,
+    timeout: float = TIMEOUT_SECONDS,
 ) -> EtcdState:
     """Poll etcd until its members could be changed for ``hold`` seconds without a break or a new term.
 
     Returns the last state. For a removal, ``going`` are the peer URLs of the leaving members; errors of these members
-    alone do not count. Raises UnstableError if etcd is not stable within half a minute, or at once if waiting cannot
+    alone do not count. Raises UnstableError if etcd is not stable within ``timeout``, or at once if waiting cannot
     help. If a host refuses the login, that error is raised.
     """
-    watch = _StabilityWatch(etcd, clock, ours, hold=hold, going=going)
+    watch = _StabilityWatch(etcd, clock, ours, hold=hold, going=going, timeout=timeout)
     # The watch pauses by itself.
-    if refusal := wait_while(clock, watch.poll, timeout=TIMEOUT_SECONDS + hold, every=0):
+    if refusal := wait_while(clock, watch.poll, timeout=timeout + hold, every=0):
         raise _unstable_error(refusal, going)
     return watch.stable_samples[-1].state
 
@@ -223,14 +224,21 @@ class _StabilityWatch:
     """Measure for how long etcd has been stable; the arguments are those of ``wait_until_stable``."""
 
     def __init__(
-        self, etcd: Etcd, clock: Clock, ours: Collection[int], *, hold: float, going: Collection[str] | None
+        self,
+        etcd: Etcd,
+        clock: Clock,
+        ours: Collection[int],
+        *,
+        hold: float,
+        going: Collection[str] | None,
+        timeout: float,
     ) -> None:
         self._etcd = etcd
         self._clock = clock
         self._own_ids = ours
         self._hold_seconds = hold
         self._leaving_urls = going
-        self._deadline = clock.monotonic() + scaled(TIMEOUT_SECONDS)
+        self._deadline = clock.monotonic() + scaled(timeout)
         self._pause_seconds = 0.0
         # The samples since the last refusal or election.
         self.stable_samples: list[_Sample] = []

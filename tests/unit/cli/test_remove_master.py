@@ -287,6 +287,13 @@ def test_without_quorum_the_hint_explains_the_restore(plane: FakeControlPlane) -
     assert "scaler restore" in refused["error"]["hint"]
 
 
+def test_no_quorum_is_awaited_if_most_members_are_named_as_dead(plane: FakeControlPlane) -> None:
+    power_off(plane, "m2", "m3")
+    began = plane.fakes.clock.monotonic()
+    assert run_json("remove-master", "m2", "m3", "--dead", "--yes")["exit_code"] == 5
+    assert plane.fakes.clock.monotonic() - began < 10
+
+
 def test_two_of_five_dead_leave_together(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = opened(FakeControlPlane(tmp_path, masters=5), monkeypatch, tmp_path)
     power_off(plane, "m4", "m5")
