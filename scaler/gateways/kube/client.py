@@ -106,7 +106,7 @@ class Kube:
 
         return retry(self._clock, request, when=repeats, seconds=self._throttled_seconds)
 
-    def retry_changed(self, update: Callable[[], T]) -> T:
+    def retry_on_conflict(self, update: Callable[[], T]) -> T:
         """Repeat ``update``, which reads an object and writes it, while the object is changed in between."""
         return retry(self._clock, update, when=lambda e: isinstance(e, errors.ObjectChangedError), attempts=10)
 
@@ -281,7 +281,7 @@ class Kube:
         def uncordon_one(name: str) -> None:
             self.untaint(self.patch(NODES, name, {"spec": {"unschedulable": False}}), STARTUP_TAINT)
 
-        _try_each(lambda name: self.retry_changed(partial(uncordon_one, name)), nodes)
+        _try_each(lambda name: self.retry_on_conflict(partial(uncordon_one, name)), nodes)
 
     def untaint(self, node: JsonObject, key: str, *, uncordon: bool = False) -> None:
         """Remove the taint ``key`` if ``node`` has it; raises ObjectChangedError if the Node was changed since."""
@@ -380,7 +380,7 @@ class Kube:
                 self.replace(csr, subresource="approval")
 
         # kube-controller-manager may approve the same request at the same time.
-        _try_each(lambda name: self.retry_changed(partial(approve_one, name)), names)
+        _try_each(lambda name: self.retry_on_conflict(partial(approve_one, name)), names)
 
     def allows(self, user: str, groups: Iterable[str], **attributes: str) -> bool:
         """Return whether ``user`` is authorized for a request with these ``resourceAttributes``."""

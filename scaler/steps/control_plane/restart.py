@@ -53,7 +53,7 @@ class HostRestart:
     stops_member: bool = False
     moves_leader: bool = False
     # An earlier step or run may have left masters disabled. Otherwise a person disabled them, and that stays.
-    recovers: bool = False
+    may_be_disabled: bool = False
     member_seconds: float = MEMBER_SECONDS
     api_server_seconds: float = READY_SECONDS
     _disabled_in: list[Balancer] = field(default_factory=list, init=False)
@@ -161,8 +161,8 @@ class HostRestart:
 
     def recover(self) -> None:
         """Enable the ready masters that an earlier step or run left disabled."""
-        if self.recovers and self.is_master:
-            backends.enable_if_ready(self.context, self.context.plan.leaving)
+        if self.may_be_disabled and self.is_master:
+            backends.enable_ready_masters(self.context, excluding=self.context.plan.leaving)
 
     def _act(self, action: Callable[[], None], remedy: Remedy | None) -> Failures:
         """Call ``action`` and verify the host; an error of either goes to ``remedy``, or is raised without one."""

@@ -16,7 +16,7 @@ from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.etcd.health import client_urls, peer_url
-from scaler.steps.load_balancers.backends import enable_if_ready, forget_removed
+from scaler.steps.load_balancers.backends import enable_ready_masters, forget_removed
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -41,7 +41,7 @@ class ApiServersRestarted(FixedDescription):
         """Restart the API servers that run with another list."""
         leaving = [host for host in hosts if context.plan.removes(host)]
         forget_removed(context, leaving)
-        enable_if_ready(context, leaving)
+        enable_ready_masters(context, excluding=leaving)
 
         leaving_urls = {peer_url(host) for host in leaving}
         staying_members = [member for member in context.etcd.members() if leaving_urls.isdisjoint(member.peer_urls)]
@@ -53,7 +53,7 @@ class ApiServersRestarted(FixedDescription):
     def undo(self, context: StepContext, host: Host) -> None:
         """Keep the lists, which are valid though incomplete; raises StepError if a disabled master is not ready."""
         leaving = [host, *context.plan.leaving]
-        enable_if_ready(context, leaving)
+        enable_ready_masters(context, excluding=leaving)
         leaving_names = {master.name for master in leaving}
         for master in without(context.masters, leaving_names):
             if why := why_not_ready(context, master):

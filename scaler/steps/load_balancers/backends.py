@@ -342,15 +342,15 @@ def enable(context: StepContext, balancers: Sequence[Balancer], master: Host) ->
     _on_each_balancer(context, balancers, lambda balancer: driver.enable(lb_clients, balancer, context.masters, master))
 
 
-def enable_if_ready(context: StepContext, leaving: Sequence[Host]) -> None:
-    """Enable the ready masters that an earlier run left disabled in load balancers, except those ``leaving``.
+def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> None:
+    """Enable the ready masters that an earlier run left disabled in load balancers, ``excluding`` leaving ones.
 
     Load balancers that do not answer, and masters that are not their backends, are skipped: if a later step needs them,
     it reports the error.
     """
     driver = driver_of(context)
     lb_clients = clients(context)
-    leaving_names = {host.name for host in leaving}
+    leaving_names = {host.name for host in excluding}
     ready_masters = [master for master in without(context.masters, leaving_names) if is_ready(context, master)]
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
 

@@ -64,7 +64,7 @@ def _set_taint(context: StepContext, host: Host, *, wanted: bool) -> None:
             taints = {"taints": [*others, *[OUT_OF_SERVICE] * adds]}
             context.kube.patch(resources.NODES, host.name, {"metadata": version, "spec": taints})
 
-    context.kube.retry_changed(change)
+    context.kube.retry_on_conflict(change)
 
 
 RELEASE_VOLUMES = ReleaseVolumes()

@@ -120,7 +120,7 @@ def hold_failing(context: RunContext, names: Sequence[str]) -> Failures:
     # Every DaemonSet tolerates a cordon, but few tolerate the startup taint.
     context.kube.cordon(names)
     for name in names:
-        context.kube.retry_changed(partial(_untaint, context.kube, name))
+        context.kube.retry_on_conflict(partial(_untaint, context.kube, name))
     failures = require(context, names)
     for name in failures:
         context.held[name] = (

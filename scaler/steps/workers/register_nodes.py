@@ -103,7 +103,7 @@ def _claim_existing_nodes(context: StepContext, hosts: Sequence[Host], existing:
     names = {node.name for node in existing}
     for host in hosts:
         if host.name in names and host.name in context.plan.rejoins:
-            context.kube.retry_changed(partial(_take_over, context, host))
+            context.kube.retry_on_conflict(partial(_take_over, context, host))
     # A run that was killed may have left its smoke-test namespace. Its tokens expire by themselves.
     earlier_runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in existing}
     namespaces = [verification_namespace(run) for run in sorted(earlier_runs) if run]

@@ -216,7 +216,7 @@ class CalicoDriver(Plain):
 
     def set_etcd_list(self, clients: CniClients, found: EtcdList, urls: Collection[str]) -> None:
         """Write ``urls`` into calico-config."""
-        clients.kube.retry_changed(lambda: endpoints.write(clients.kube, found, urls))
+        clients.kube.retry_on_conflict(lambda: endpoints.write(clients.kube, found, urls))
 
     def address_records(self, clients: CniClients) -> AddressRecords | None:
         """Return the allocations of Calico's own IPAM, unless they are in a separate etcd."""

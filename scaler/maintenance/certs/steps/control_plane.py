@@ -55,7 +55,7 @@ def _restart_in_turn(context: StepContext, host: Host, *, interrupted: bool) -> 
     services = Restarts(context, host)
     # A member that is down is only started, which cannot cost the quorum.
     stops_member = ETCD in services.pending and not services.is_down(ETCD)
-    restart = HostRestart(context, host, may_stop.RESTART, stops_member=stops_member, recovers=interrupted)
+    restart = HostRestart(context, host, may_stop.RESTART, stops_member=stops_member, may_be_disabled=interrupted)
 
     def restart_control_plane() -> None:
         services.restart([ETCD])

@@ -27,13 +27,13 @@ BACK_SECONDS = 300.0
 class _Reboot(HostRestart):
     """A restart of everything on a host, its load balancer included."""
 
-    def __init__(self, context: StepContext, host: Host, *, recovers: bool = False) -> None:
+    def __init__(self, context: StepContext, host: Host, *, may_be_disabled: bool = False) -> None:
         super().__init__(
             context,
             host,
             may_stop.REBOOT,
             stops_member=any(member.name == host.name for member in context.cluster.etcd),
-            recovers=recovers,
+            may_be_disabled=may_be_disabled,
             member_seconds=BACK_SECONDS,
             api_server_seconds=BACK_SECONDS,
         )
@@ -78,7 +78,7 @@ class TakeOutOfService:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Enable the host and start Keepalived again."""
-        _Reboot(context, host, recovers=True).recover()
+        _Reboot(context, host, may_be_disabled=True).recover()
         MOVE_VIP.undo(context, host)
 
 
@@ -99,7 +99,7 @@ class PutInService(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait for each of its roles."""
         for host in hosts:
-            reboot = _Reboot(context, host, recovers=True)
+            reboot = _Reboot(context, host, may_be_disabled=True)
             reboot.verify()
             if why := converge(context.clock, partial(_put_back, reboot), timeout=BACK_SECONDS, every=1.0):
                 why = f"it does not serve after {limit_text(BACK_SECONDS)}: {why}"

@@ -106,7 +106,7 @@ def _update(context: StepContext, image: str, strategy: JsonObject | None, previ
                 annotations[PREVIOUS_ANNOTATION] = previous.model_dump_json()
             context.kube.replace(body)
 
-    context.kube.retry_changed(attempt)
+    context.kube.retry_on_conflict(attempt)
 
 
 def _why_pods_wait(context: StepContext) -> str:
