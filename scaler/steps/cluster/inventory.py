@@ -33,13 +33,14 @@ class WriteInventory(NoUndo):
         digest = move_hosts(cluster, hosts, context.plan.adds_to, write=True)
         groups = _joined_groups(context.plan, cluster)
         if "etcd" in groups:
-            # A later step of this run may remove the only member that there was.
+            # The etcd client must know the new members: a later step of this run may remove the only old member.
             context.etcd = context.etcd.including(hosts)
         # The steps for the next host of this run need the updated cluster.
         update: dict[str, object] = {"hosts_digest": digest}
         for group in groups:
-            members = {host.name: host for host in (*getattr(cluster, group), *hosts)}
-            update[group] = tuple(members.values())
+            old_members = getattr(cluster, group)
+            members_by_name = {host.name: host for host in (*old_members, *hosts)}
+            update[group] = tuple(members_by_name.values())
         context.cluster = cluster.model_copy(update=update)
         return {}
 
@@ -49,7 +50,8 @@ def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
     groups: set[str] = {plan.adds_to}
     if plan.adds_to == "masters" and cluster.own_etcd:
         groups.add("etcd")
-    if plan.batches("adds-balancer"):
+    has_step_that_adds_balancer = bool(plan.batches("adds-balancer"))
+    if has_step_that_adds_balancer:
         groups.add("loadbalancers")
     return groups
 
@@ -65,13 +67,17 @@ def check_additions(plan: Plan, cluster: Cluster) -> None:
 def move_hosts(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
     """Move ``hosts`` to ``group`` and return the file's digest; without ``write``, only check that this is possible.
 
-    In an inventory that another installer shares, a new host gets the entry that this installer needs.
+    If the tool that installed the cluster uses the same inventory file, a new host gets the entry that this tool needs.
     """
     tool = installer.tool_of(cluster)
     if tool is None or not installer.is_shared(cluster, tool):
         return inventory.move(cluster, hosts, group, write=write)
     return inventory.move(
-        cluster, hosts, group, write=write, entry=lambda host: tool.entry(HostChange(host, joins=True, roles=(group,)))
+        cluster,
+        hosts,
+        group,
+        write=write,
+        entry=lambda host: tool.entry(HostChange(host, joins=True, roles=(group,))),
     )
 
 
@@ -116,8 +122,9 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
     names = set(plan.hosts_of("removes-from-inventory"))
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
-        kept, deleted = _kept_and_deleted(plan, cluster, hosts)
-        inventory.leave(cluster, kept, deleted, left_groups(plan, cluster), write=False)
+        kept_in_file, deleted_from_file = _kept_and_deleted(plan, cluster, hosts)
+        groups_to_leave = left_groups(plan, cluster)
+        inventory.leave(cluster, kept_in_file, deleted_from_file, groups_to_leave, write=False)
 
 
 def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tuple[list[Host], list[Host]]:

@@ -73,29 +73,37 @@ class UncordonNodes(NoUndo):
         return ["Uncordon the node."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Uncordon all hosts' nodes, and report the DaemonSets that fail there."""
+        """Uncordon the hosts' nodes, delete the records that the join needed, and warn of failing DaemonSets."""
         names = [host.name for host in hosts]
         context.step_result = _uncordon(context, names)
+        # None removes an annotation.
         context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         try:
+            # Delete the ConfigMaps that kept the labels and taints of the hosts while they were on standby.
             kept_marks.forget(context.kube, context.plan.marks, hosts)
         except ScalerError as e:
             context.warn(f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}")
         if context.cluster.settings.verify_daemonsets == "warn":
-            daemon_pods.report(context, names, were_tainted=bool(startup_taint.candidates(context.plan)))
+            were_tainted = bool(startup_taint.candidates(context.plan))
+            daemon_pods.report(context, names, were_tainted=were_tainted)
         return {}
 
 
 def _uncordon(context: StepContext, names: Sequence[str]) -> str:
-    """Uncordon the nodes that the plan does not keep cordoned; if it keeps any, return the step's result line."""
-    if reference := node_installer(context.plan).cordoned_like:
-        return f"Nodes left cordoned, like {reference}"
-    cordoned = [name for name, rejoin in context.plan.rejoins.items() if rejoin.stays_cordoned and name in names]
-    if len(cordoned) == len(names):
+    """Uncordon the nodes ``names``, except for the nodes that the plan keeps cordoned.
+
+    Return the step's result line if any node stays cordoned, and otherwise an empty string.
+    """
+    cordoned_reference_node = node_installer(context.plan).cordoned_like
+    if cordoned_reference_node:
+        return f"Nodes left cordoned, like {cordoned_reference_node}"
+    rejoins = context.plan.rejoins
+    kept_cordoned = [name for name, rejoin in rejoins.items() if rejoin.stays_cordoned and name in names]
+    if len(kept_cordoned) == len(names):
         return "Nodes left cordoned"
-    context.kube.uncordon(name for name in names if name not in cordoned)
-    if cordoned:
-        return f"Uncordon nodes except {', '.join(cordoned)}"
+    context.kube.uncordon(name for name in names if name not in kept_cordoned)
+    if kept_cordoned:
+        return f"Uncordon nodes except {', '.join(kept_cordoned)}"
     return ""
 
 

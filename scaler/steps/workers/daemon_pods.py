@@ -37,22 +37,25 @@ _NODES_AT_ONCE = 12
 
 
 def report(context: RunContext, names: Sequence[str], *, were_tainted: bool = False) -> None:
-    """Warn of the pods that are not Ready on the nodes ``names``; wait only for pods that the taint has kept off."""
+    """Warn of the pods of DaemonSets that are not Ready on the nodes ``names``.
+
+    If the nodes had the startup taint, first wait for the pods that could not start until the taint was removed.
+    """
     unready: dict[str, list[UnreadyPod]] = {}
 
     try:
         running = daemonsets.running(context.kube)
         templates = [daemonset.template for daemonset in running]
-        kept_off = {template.key for template in templates if not tolerates(template, startup_taint.TAINT)}
+        delayed_daemonsets = {template.key for template in templates if not tolerates(template, startup_taint.TAINT)}
 
-        def is_starting() -> bool:
-            """Read the pods again; return whether one that the taint has kept off is still starting."""
+        def delayed_pod_is_starting() -> bool:
+            """Read the pods again into ``unready``; return whether a pod that the taint delayed is still starting."""
             unready.update(_read_unready(context.kube, running, names))
             pods = chain.from_iterable(unready.values())
-            return any(not pod.failed and pod.daemonset in kept_off for pod in pods)
+            return any(not pod.failed and pod.daemonset in delayed_daemonsets for pod in pods)
 
         timeout = UNTAINTED_SECONDS if were_tainted else 0
-        wait_while(context.clock, is_starting, timeout=timeout, every=0.5)
+        wait_while(context.clock, delayed_pod_is_starting, timeout=timeout, every=0.5)
     except ScalerError as e:
         context.warn(f"the pods of DaemonSets are not checked on {shown(host_list(names))}: {e.message}")
     for name, pods in unready.items():
@@ -141,9 +144,11 @@ def _read_unready(kube: Kube, running: Sequence[SiteDaemonSet], names: Sequence[
     if not (running and names):
         return {}
     by_name = {node.name: node for node in nodes(kube, names)}
-    results = run_each(
-        by_name, lambda name: daemonsets.unready_pods(kube, running, by_name[name]), at_once=_NODES_AT_ONCE
-    )
+
+    def read_unready_pods(name: str) -> list[UnreadyPod]:
+        return daemonsets.unready_pods(kube, running, by_name[name])
+
+    results = run_each(by_name, read_unready_pods, at_once=_NODES_AT_ONCE)
     unready = {}
     for name in names:
         result = results.get(name, ScalerError(f"the Node {name} was deleted"))

@@ -41,19 +41,22 @@ class InstallNode:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the installer's playbook on all hosts in parallel."""
         installer = node_installer(context.plan)
+        # Send the binaries and images in the background, unless an earlier step has begun to send them.
         send_ahead.start_for_nodes(context, hosts)
-        # Some variables of a dual-stack node are read from its host.
-        results = on_each(hosts, lambda host: installer.variables(context, host, hosts))
+        # Building the playbook's variables can fail, since some variables of a dual-stack node are read from its host.
+        variables_or_errors = on_each(hosts, lambda host: installer.variables(context, host, hosts))
         failures: Failures = {}
         variables = {}
         for host in hosts:
-            result = results[host.name]
+            result = variables_or_errors[host.name]
             if isinstance(result, ScalerError):
                 failures[host.name] = result.with_hint
             else:
-                variables[host.name] = result | {"scaler_claim": _claim(context, host)}
-        ready = without(hosts, failures)
-        failures |= send_ahead.install(context, installer.playbook, "workers", ready, variables)
+                variables[host.name] = result | {"scaler_claim": _ownership_claim(context, host)}
+        hosts_to_install = without(hosts, failures)
+        failures |= send_ahead.install(
+            context, installer.playbook, group="workers", hosts=hosts_to_install, variables=variables
+        )
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.
             delete_used_token(context, name)
@@ -81,7 +84,7 @@ def _was_installed_before(context: StepContext, host: Host) -> bool:
     return host.name in context.plan.rejoins
 
 
-def _claim(context: StepContext, host: Host) -> dict[str, str]:
+def _ownership_claim(context: StepContext, host: Host) -> dict[str, str]:
     """Return the owner to record in the receipt on ``host``: cluster, node, run, and the digest of the CA."""
     ca = sha256(context.secrets(host.name) / "ca.crt")
     return {"cluster": context.cluster.name, "node": host.name, "run": context.run, "ca": ca}

@@ -63,7 +63,8 @@ class JoinKubelets:
             joins = [_Join(context, installer, host, pool) for host in hosts]
             for join in joins:
                 join.kubelet_start.add_done_callback(watcher.wake)
-            watcher.wait_while(lambda: _advance(context, watcher, joins), timeout=JOIN_SECONDS)
+            # The wait ends when no join is left unfinished.
+            watcher.wait_while(lambda: _advance_joins(context, watcher, joins), timeout=JOIN_SECONDS)
             for host in hosts:
                 delete_used_token(context, host.name)
             return _explain_failures(context, joins)
@@ -76,19 +77,20 @@ class _Join:
     """Track the join of one host."""
 
     def __init__(self, context: StepContext, installer: NodeInstaller, host: Host, pool: Threads) -> None:
+        """Set the initial state of the join, and start the host's kubelet in a thread of ``pool``."""
         self.host = host
         self.failure = ""
         self.request_problem = ""
         self.has_serving_certificate = False
-        # The requests for a serving certificate that were seen without one; earlier nodes of this name had others.
-        self._serving_requests: set[str] = set()
+        # Only these requests belong to this join: one that was signed already may be from an earlier node of this name.
+        self._serving_requests_seen_unsigned: set[str] = set()
         self._context = context
         self._installer = installer
         self._pool = pool
-        self._report = "its kubelet has not reported"
+        self._why_not_ready = "its kubelet has not reported"
         self._earliest_heartbeat = installer.earliest_heartbeat(context.clock)
         self._ready = False
-        self._probe: Future[object] | None = None
+        self._ssh_probe: Future[object] | None = None
         self._probed_at = context.clock.monotonic()
         self.kubelet_start = pool.submit(installer.start_kubelet, context, host)
 
@@ -99,7 +101,7 @@ class _Join:
         addresses = self._installer.addresses(self._context, self.host)
         token_id = self._context[TOKEN_IDS].get(name, "")
         dns_names = frozenset({name})
-        return Expected(name, token_id, TOKEN_GROUP, dns_names, addresses)
+        return Expected(node=name, token_id=token_id, group=TOKEN_GROUP, names=dns_names, addresses=addresses)
 
     @property
     def waiting(self) -> bool:
@@ -110,10 +112,10 @@ class _Join:
     @property
     def why(self) -> str:
         """Return why the host has not joined: the state of its request, and what the kubelet reports."""
-        return "; ".join(part for part in (self.request_problem, self._report) if part)
+        return "; ".join(part for part in (self.request_problem, self._why_not_ready) if part)
 
     def inspect(self, node: Node | None) -> None:
-        """Update the state of the join from the current Node."""
+        """Record the state of the Node once the kubelet has started, and check that the host is still reachable."""
         now = self._context.clock.monotonic()
         if self.kubelet_start.done():
             error = self.kubelet_start.exception()
@@ -121,15 +123,22 @@ class _Join:
                 self.failure = self._describe_start_error(error)
                 return
             # After an incomplete earlier join, the kubelet has its serving certificate and does not request another.
-            if self.kubelet_start.result():
+            started_with_serving_certificate = self.kubelet_start.result()
+            if started_with_serving_certificate:
                 self.has_serving_certificate = True
-            self._ready = False
-            if node is not None:
-                self._report = node.why_not_ready
-                self.failure = self._installer.address_error(self.host, node)
-                self._ready = self._reports_ready(node)
-            observe(self._context, self.host.name, node if self._ready else None)
+            self._record_node_state(node)
         self._check_reachable(now)
+
+    def _record_node_state(self, node: Node | None) -> None:
+        """Record whether the Node is Ready, and fail the join if the Node has a wrong address."""
+        self._ready = False
+        if node is not None:
+            self._why_not_ready = node.why_not_ready
+            self.failure = self._installer.address_error(self.host, node)
+            self._ready = self._reports_ready(node)
+        # A later step needs to know since when the Node has been Ready.
+        ready_node = node if self._ready else None
+        observe(self._context, self.host.name, ready_node)
 
     def _describe_start_error(self, error: BaseException) -> str:
         """Return the reason for a kubelet that did not start; without a certificate, with the state of its request."""
@@ -148,30 +157,33 @@ class _Join:
     def review(self, csr: Csr) -> bool:
         """Record the state of one of the kubelet's certificate requests; return whether to approve it now."""
         name = csr.metadata.name
-        if csr.status.certificate:
-            if name in self._serving_requests:
+        is_signed = bool(csr.status.certificate)
+        if is_signed:
+            # A request that was never seen unsigned may be from an earlier node of this name.
+            if name in self._serving_requests_seen_unsigned:
                 self.has_serving_certificate = True
             return False
         if csr.spec.signer == SERVING_SIGNER:
-            self._serving_requests.add(name)
-        why = _why_unsigned(csr, self.expected)
-        if why is not None:
-            self.request_problem = f"its request {name} {why}"
-        return why is None
+            self._serving_requests_seen_unsigned.add(name)
+        problem = _why_unsigned(csr, self.expected)
+        if problem is None:
+            return True
+        self.request_problem = f"its request {name} {problem}"
+        return False
 
     def _check_reachable(self, now: float) -> None:
         """Check every few seconds that the host is reachable, so that a lost host fails before the deadline."""
-        if self._probe and self._probe.done():
-            error = self._probe.exception()
+        if self._ssh_probe and self._ssh_probe.done():
+            error = self._ssh_probe.exception()
             if isinstance(error, UnreachableError):
                 self.failure = f"the host died while joining: {error.message}"
-            self._probe = None
-        if self._probe is None and now - self._probed_at >= PROBE_EVERY:
+            self._ssh_probe = None
+        if self._ssh_probe is None and now - self._probed_at >= PROBE_EVERY:
             self._probed_at = now
-            self._probe = self._pool.submit(self._context.ssh.run, self.host, ["true"], timeout=10)
+            self._ssh_probe = self._pool.submit(self._context.ssh.run, self.host, ["true"], timeout=10)
 
 
-def _advance(context: StepContext, watcher: Watcher, joins: Sequence[_Join]) -> list[_Join]:
+def _advance_joins(context: StepContext, watcher: Watcher, joins: Sequence[_Join]) -> list[_Join]:
     """Approve new requests and inspect the Nodes; return the hosts that have neither joined nor failed."""
     waiting = [join for join in joins if join.waiting]
     _approve_requests(context, watcher, waiting)

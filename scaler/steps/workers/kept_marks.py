@@ -46,7 +46,7 @@ def keep(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
         {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": _name(host), "namespace": _NAMESPACE},
+            "metadata": {"name": _config_map_name(host), "namespace": _NAMESPACE},
             "data": {_KEY: marks[host.name].model_dump_json(indent=1)},
         }
         for host in hosts
@@ -59,7 +59,7 @@ def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
     """Return the labels, taints and annotations that are stored for ``hosts``, by host."""
     if not hosts:
         return {}
-    host_by_config_map = {_name(host): host.name for host in hosts}
+    host_by_config_map = {_config_map_name(host): host.name for host in hosts}
     marks = {}
     for config_map in kube.get(resources.CONFIG_MAPS, host_by_config_map, namespace=_NAMESPACE):
         name = config_map["metadata"]["name"]
@@ -73,12 +73,15 @@ def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
 
 def forget(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
     """Delete the ConfigMap of each of the ``hosts`` that has ``marks``."""
-    names = [_name(host) for host in hosts if host.name in marks]
+    names = [_config_map_name(host) for host in hosts if host.name in marks]
     kube.delete(resources.CONFIG_MAPS, names, namespace=_NAMESPACE)
 
 
-def _name(host: Host) -> str:
-    """Return the name of the ConfigMap; a host with the same name and another address is another machine."""
+def _config_map_name(host: Host) -> str:
+    """Return the name of the ConfigMap that keeps the marks of ``host``.
+
+    The name depends on the address too, since a host with the same name and another address is another machine.
+    """
     # A ConfigMap's name has at most 253 characters, and no hyphen after a dot.
     short_name = host.name[:200].rstrip(".")
     address_digest = hashlib.sha256(host.address.encode()).hexdigest()[:6]

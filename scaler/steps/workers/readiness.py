@@ -36,12 +36,13 @@ def observe(context: StepContext, name: str, node: Node | None) -> float:
         context[_READY_SINCE].pop(name, None)
         return 0.0
     now = context.clock.monotonic()
-    first_seen, transition = context[_READY_SINCE].get(name, (now, node.ready_changed))
-    if transition != node.ready_changed:
+    latest_transition = node.ready_changed
+    ready_since, recorded_transition = context[_READY_SINCE].get(name, (now, latest_transition))
+    if recorded_transition != latest_transition:
         # The Node was not Ready at some time between two observations.
-        first_seen = now
-    context[_READY_SINCE][name] = (first_seen, node.ready_changed)
-    return now - first_seen
+        ready_since = now
+    context[_READY_SINCE][name] = (ready_since, latest_transition)
+    return now - ready_since
 
 
 def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
@@ -51,12 +52,13 @@ def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
     watcher = Watcher(context.kube, context.clock)
     unstable = dict.fromkeys(names, "it is not Ready")
 
-    def pending() -> Failures:
+    def still_unstable() -> Failures:
         """Read the Nodes again; return the ones that are not stable yet, with the reasons."""
         nodes = watched_nodes(watcher, names)
         for name in list(unstable):
             node = nodes.get(name)
-            if observe(context, name, node) >= STABLE_SECONDS:
+            seconds_ready = observe(context, name, node)
+            if seconds_ready >= STABLE_SECONDS:
                 del unstable[name]
             elif node is None:
                 unstable[name] = "its Node is deleted"
@@ -64,5 +66,5 @@ def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
                 unstable[name] = node.why_not_ready
         return unstable
 
-    reasons = watcher.wait_while(pending, timeout=WAIT_SECONDS, every=0.1)
+    reasons = watcher.wait_while(still_unstable, timeout=WAIT_SECONDS, every=0.1)
     return {name: f"it does not stay Ready within {limit_text(WAIT_SECONDS)}: {why}" for name, why in reasons.items()}

@@ -48,7 +48,7 @@ class RegisterNodes:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         lines = ["Create the Node object; it stays cordoned until the smoke tests pass."]
-        if _runs_operator(plan, settings):
+        if _must_run_cni_operator(plan, settings):
             lines = ["Create the Node object, without a cordon: the CNI's operator must run on the first node."]
         if startup_taint.candidates(plan):
             lines.append("A node of a pool gets a startup taint in place of the cordon, if the CNI tolerates it.")
@@ -67,13 +67,14 @@ class RegisterNodes:
         names = [host.name for host in hosts]
         existing = nodes(context.kube, names)
         missing = without(hosts, {node.name for node in existing})
-        # First the Nodes that bring their pod CIDRs, so that the controller manager gives these to no other.
+        # Hosts that keep their old pod CIDRs come first, before the controller manager can give these CIDRs away.
         missing.sort(key=lambda host: not _kept_cidrs(context.plan, host))
         _kept_cidrs_must_be_free(context, missing)
         # The binaries are sent in the background while the next steps run.
-        send_ahead.start_for_nodes(context, without(missing, context.plan.rejoins))
+        new_hosts = without(missing, context.plan.rejoins)
+        send_ahead.start_for_nodes(context, new_hosts)
         _claim_existing_nodes(context, hosts, existing)
-        _create_nodes(context, missing, names)
+        _create_nodes(context, missing, joining=names)
         if not _needs_cidr(context.plan, context.cluster.settings):
             return {}
         return _wait_for_cidrs(context, names)
@@ -99,26 +100,38 @@ class RegisterNodes:
 
 
 def _claim_existing_nodes(context: StepContext, hosts: Sequence[Host], existing: Sequence[Node]) -> None:
-    """Annotate the ``existing`` Nodes of ``hosts`` with this run, cordon them, and clean up after earlier runs."""
-    names = {node.name for node in existing}
+    """Annotate the ``existing`` Nodes of ``hosts`` with this run, cordon them, and clean up after earlier runs.
+
+    The first node of a new cluster stays schedulable if the CNI's operator must run on it.
+    """
+    existing_names = {node.name for node in existing}
     for host in hosts:
-        if host.name in names and host.name in context.plan.rejoins:
-            context.kube.retry_on_conflict(partial(_take_over, context, host))
-    # A run that was killed may have left its smoke-test namespace. Its tokens expire by themselves.
-    earlier_runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in existing}
-    namespaces = [verification_namespace(run) for run in sorted(earlier_runs) if run]
-    context.kube.delete(resources.NAMESPACES, namespaces)
-    context.kube.annotate(names, {RUN_ANNOTATION: context.run})
-    if not _runs_operator(context.plan, context.cluster.settings):
+        if host.name in existing_names and host.name in context.plan.rejoins:
+            # A rollback needs the earlier state of a Node whose host joins again.
+            context.kube.retry_on_conflict(partial(_record_state_and_cordon, context, host))
+    _delete_old_test_namespaces(context, existing)
+    context.kube.annotate(existing_names, {RUN_ANNOTATION: context.run})
+    if not _must_run_cni_operator(context.plan, context.cluster.settings):
         context.kube.cordon(node.name for node in existing if not node.spec.unschedulable)
 
 
+def _delete_old_test_namespaces(context: StepContext, existing: Sequence[Node]) -> None:
+    """Delete the smoke-test namespaces of the runs that the annotations of the ``existing`` Nodes name."""
+    # A run that was killed may have left its namespace. Its bootstrap tokens expire by themselves.
+    earlier_runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in existing}
+    namespaces = [verification_namespace(run) for run in sorted(earlier_runs) if run]
+    context.kube.delete(resources.NAMESPACES, namespaces)
+
+
 def _create_nodes(context: StepContext, missing: Sequence[Host], joining: Sequence[str]) -> None:
-    """Lift the denials that earlier removals left for the ``joining`` nodes, and create the ``missing`` Nodes."""
-    tainted = startup_taint.choose_nodes(context.kube, context.plan, context.say)
+    """Create the Nodes of the ``missing`` hosts.
+
+    An earlier removal may have denied a ``joining`` node access to the API, so that access is restored first.
+    """
+    names_to_taint = startup_taint.choose_nodes(context.kube, context.plan, context.say)
     was_denied = node_access.admit(context.kube, joining)
     for host in missing:
-        node = _build_node(context, host, tainted=host.name in tainted)
+        node = _build_node(context, host, tainted=host.name in names_to_taint)
         create = partial(context.kube.create, [node])
         # The webhook that kept a node out applies until the API server notices its deletion.
         retry(context.clock, create, when=lambda e: was_denied and isinstance(e, WebhookError), attempts=5)
@@ -149,7 +162,10 @@ def _kept_cidrs(plan: Plan, host: Host) -> tuple[str, ...]:
 
 
 def _kept_cidrs_must_be_free(context: StepContext, hosts: Sequence[Host]) -> None:
-    """Raise StepError if a Node has got a host's pod CIDR since the plan; the API server would accept it twice."""
+    """Raise StepError if another Node now has a pod CIDR that one of ``hosts`` is to keep.
+
+    The API server would accept two Nodes with the same pod CIDR.
+    """
     kept: list[str] = []
     for host in hosts:
         kept += _kept_cidrs(context.plan, host)
@@ -161,7 +177,7 @@ def _kept_cidrs_must_be_free(context: StepContext, hosts: Sequence[Host]) -> Non
                 raise StepError(f"{node.name} has got the pod CIDR {cidr} meanwhile", hint="run the same command again")
 
 
-def _take_over(context: StepContext, host: Host) -> None:
+def _record_state_and_cordon(context: StepContext, host: Host) -> None:
     """Cordon an existing Node, record its state, and give it the role of a master if it needs that, in one write."""
     body = context.kube.find(resources.NODES, host.name)
     if body is None:
@@ -197,15 +213,15 @@ def _taints_for_master(context: StepContext, host: Host, current: Sequence[dict[
 
 
 def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> list[str]:
-    """Record the pod CIDRs of the Nodes; return those that have none yet."""
+    """Record the pod CIDRs of the Nodes; return the names of the Nodes that have no pod CIDR yet."""
     for node in watched_nodes(watcher, names).values():
         if node.spec.pod_cidr:
             context[POD_CIDRS][node.name] = ",".join(node.spec.pod_cidrs)
     return [name for name in names if name not in context[POD_CIDRS]]
 
 
-def _runs_operator(plan: Plan, settings: Settings) -> bool:
-    """Return whether the network's operator must run on this node, the first of its cluster."""
+def _must_run_cni_operator(plan: Plan, settings: Settings) -> bool:
+    """Return whether the plan adds the first node of a cluster whose CNI needs an operator to run on that node."""
     return plan.creates_cluster and cni.driver_for(settings.cni).needs_operator
 
 
@@ -230,7 +246,7 @@ def _all_marks(context: StepContext, host: Host) -> Marks:
     plan = context.plan
     settings = context.cluster.settings
     marks = _marks(plan, settings, host)
-    # A master's marks in the plan are from the other masters, and replace the default ones.
+    # A master gets the default marks of its role only if the plan has not copied marks from the other masters.
     if context.is_master(host) and host.name not in plan.marks:
         marks |= node_installer(plan).master_marks(settings)
     return marks
@@ -238,14 +254,16 @@ def _all_marks(context: StepContext, host: Host) -> Marks:
 
 def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
     """Return the Node to create for ``host``; if ``tainted``, it has the startup taint in place of a cordon."""
-    planned_cidrs = node_installer(context.plan).pod_cidrs.get(host.name, "")
-    cidrs = _kept_cidrs(context.plan, host) or planned_cidrs.replace(",", " ").split()
+    comma_separated_cidrs = node_installer(context.plan).pod_cidrs.get(host.name, "")
+    planned_cidrs = comma_separated_cidrs.replace(",", " ").split()
+    cidrs = _kept_cidrs(context.plan, host) or planned_cidrs
     marks = _all_marks(context, host)
     if host.name in context.plan.rejoins:
+        # Record for a rollback that the host had no Node before this run.
         marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})
     if tainted:
         marks |= Marks(taints=(startup_taint.TAINT,))
-    cordoned = not tainted and not _runs_operator(context.plan, context.cluster.settings)
+    cordoned = not tainted and not _must_run_cni_operator(context.plan, context.cluster.settings)
     return joining_node(context, host, marks, cidrs, cordoned=cordoned)
 
 
@@ -260,9 +278,15 @@ def joining_node(
         spec["taints"] = [taint.model_dump(exclude_defaults=True) for taint in marks.taints]
     labels = {"kubernetes.io/hostname": host.name, **marks.labels}
     metadata = {"name": host.name, "labels": labels, "annotations": {**marks.annotations, RUN_ANNOTATION: context.run}}
-    # Kubelets (such as 1.20) write into these maps without checking that they exist, and the node lifecycle controller
-    # reads the Ready condition of every node without such a check: both panic if these are missing.
-    nothing_yet = {"pods": "0"}
+    status = _initial_status(context)
+    return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
+
+
+def _initial_status(context: StepContext) -> dict[str, Any]:
+    """Return the status of a Node whose kubelet has not reported yet: not Ready, and with no room for pods."""
+    # Kubelets (such as 1.20) panic if "capacity" or "allocatable" is missing.
+    # The node lifecycle controller panics if the Ready condition is missing.
+    no_pods = {"pods": "0"}
     now = context.clock.now().strftime("%Y-%m-%dT%H:%M:%SZ")
     not_ready = {
         "type": "Ready",
@@ -272,8 +296,7 @@ def joining_node(
         "lastHeartbeatTime": now,
         "lastTransitionTime": now,
     }
-    status = {"capacity": nothing_yet, "allocatable": nothing_yet, "conditions": [not_ready]}
-    return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
+    return {"capacity": no_pods, "allocatable": no_pods, "conditions": [not_ready]}
 
 
 REGISTER_NODES = RegisterNodes()

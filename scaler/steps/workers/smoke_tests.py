@@ -78,9 +78,9 @@ def run_smoke_tests(
         return {}
 
     results = _repeat_if_api_was_lost(context, results, run_checks)
-    results = [_excuse_master(context, result) for result in results]
-    results = [_without_consequences(result) for result in results]
-    results = [_with_dns_cache(result, dns_caches.get(result.node)) for result in results]
+    results = [_excuse_blocked_addresses_on_master(context, result) for result in results]
+    results = [_without_repeated_problems(result) for result in results]
+    results = [_with_dns_cache_state(result, dns_caches.get(result.node)) for result in results]
 
     passed = [result for result in results if not result.failed]
     _warn_of_cluster_faults(context, passed)
@@ -129,15 +129,19 @@ def _only_lost_the_api(result: NodeResult) -> bool:
     return bool(result.failed) and all(check.lost_api for check in result.failed)
 
 
-def _excuse_master(context: RunContext, result: NodeResult) -> NodeResult:
-    """Turn a master's failure to reach verify_addresses into a warning: allow-lists often have only workers."""
+def _excuse_blocked_addresses_on_master(context: RunContext, result: NodeResult) -> NodeResult:
+    """Count the check of the setting ``verify_addresses`` as "not run" if it failed on a master.
+
+    The allow-lists of these addresses often have only workers. A check that is "not run" causes only a warning.
+    """
     failure = result.find(REACHES_ADDRESSES.name, "failed")
     if failure is None:
         return result
     is_master = any(node.is_master for node in nodes(context.kube, [result.node]))
     if not is_master:
         return result
-    return result.with_checks([failure.model_copy(update={"outcome": "not run"})])
+    excused_check = failure.model_copy(update={"outcome": "not run"})
+    return result.with_checks([excused_check])
 
 
 def _basic_checks(results: Iterable[Result]) -> tuple[Result, ...]:
@@ -145,8 +149,12 @@ def _basic_checks(results: Iterable[Result]) -> tuple[Result, ...]:
     return tuple(result for result in results if result.check not in cluster_faults.CHECKS)
 
 
-def _without_consequences(result: NodeResult) -> NodeResult:
-    """Leave out the checks that only repeat the problem of a basic check, so that each cause is reported once."""
+def _without_repeated_problems(result: NodeResult) -> NodeResult:
+    """Return ``result`` without the checks that only repeat the problem of a basic check.
+
+    If a basic check failed, only the basic checks are kept. Otherwise, a further check (such as that of DNS) is
+    dropped if it gives the same reason as a basic check that did not run.
+    """
     basic_result = result.model_copy(update={"checks": _basic_checks(result.checks)})
     if basic_result.failed:
         return basic_result
@@ -155,7 +163,7 @@ def _without_consequences(result: NodeResult) -> NodeResult:
     return basic_result.with_checks(independent_checks)
 
 
-def _with_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
+def _with_dns_cache_state(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
     """Return ``result`` with the state of the node's DNS cache, if the check of DNS failed or the cache is faulty."""
     if cache is None:
         return result
@@ -174,7 +182,7 @@ def _with_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResul
 def _excuse_missing_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
     """Count a failed check of DNS as not run if the node lacks its DNS cache through no fault of its own."""
     if cache and cache.excused:
-        return _with_dns_cache(result, cache)
+        return _with_dns_cache_state(result, cache)
     return result
 
 
@@ -182,7 +190,7 @@ def _record_skipped_checks(context: RunContext, result: NodeResult, old_nodes: s
     """Leave the node's basic checks that did not run for a later ``scaler verify``."""
     skipped = _basic_checks(result.not_run)
     if not skipped:
-        # The network is still untested if the node had no old node as its peer.
+        # All basic checks ran, but the network checks count as not run if none of the node's peers was an old node.
         result = old_peer.require_old_peer(result, old_nodes, "no old node runs a test pod")
         skipped = _basic_checks(result.not_run)
     if skipped:
@@ -225,13 +233,16 @@ def _run_checks(
     existing: Sequence[Node],
     dns_caches: Mapping[str, dns.DnsCache],
 ) -> list[NodeResult]:
-    """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up."""
+    """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up.
+
+    An error in the first round of checks is raised. An error while failed checks are repeated causes only a warning.
+    """
     scratch = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     features = _read_features(context, names)
     verification = Verification(scratch, features, checks.checks(), image=context.verify_image, quick=True)
     results: list[NodeResult] = []
     try:
-        # Earlier hosts of this run were tested in a namespace of the same name.
+        # The namespace may still be terminating after the tests of earlier hosts of this run.
         scratch.wait_until_deleted()
         verification.begin()
         results = verification.verify(names, peers.names, report=lambda _: None, spare=peers.spare)
@@ -245,7 +256,7 @@ def _run_checks(
     except ScalerError as e:
         if not results:
             raise
-        # Failed checks stay failed if they cannot be repeated.
+        # The error came after the first round of checks, so the results so far still count.
         context.warn(f"the network checks were not repeated with other nodes: {e.message}")
     finally:
         _clean_up_or_warn(context, scratch.namespace)
@@ -281,13 +292,15 @@ def _usable_old_nodes(
     used_peers: list[str] = []
     for result in results:
         used_peers.extend(result.peers)
-    distinct_peers = dict.fromkeys([*used_peers, *peers.names, *peers.spare])
-    return [usable_by_name[name] for name in distinct_peers if name in usable_by_name]
+    # dict.fromkeys drops duplicates and keeps the order.
+    peers_in_order = dict.fromkeys([*used_peers, *peers.names, *peers.spare])
+    return [usable_by_name[name] for name in peers_in_order if name in usable_by_name]
 
 
 def _warn_of_single_stack_pods(context: RunContext, verification: Verification, results: Sequence[NodeResult]) -> None:
     """Warn about nodes whose test pod has one IP family, although Services have two."""
-    names = [result.node for result in results if result.find(dual_stack.ADDRESS.name, "not there")]
+    second_address_check = dual_stack.ADDRESS.name
+    names = [result.node for result in results if result.find(second_address_check, "not there")]
     if names and verification.second_service_ip:
         _warn_unverified(context, "the second IP family", names, "Services have two families, but no test pod has")
 
@@ -340,11 +353,16 @@ class RunSmokeTests:
         return describe_smoke_tests(settings, joins=bool(plan.joining))
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""
+        """Run the smoke tests on the hosts' nodes, and wait until the nodes stay Ready; return the failures.
+
+        With ``verify_daemonsets: require``, a new node also fails if the pod of a DaemonSet fails on it.
+        """
         names = [host.name for host in hosts]
         masters = [master.name for master in context.cluster.masters]
-        existing = candidates(context.kube, names, least_preferred=masters)
-        failures = run_smoke_tests(context, names, existing, least_preferred=masters, hosts=context.cluster.hosts())
+        possible_peers = candidates(context.kube, names, least_preferred=masters)
+        failures = run_smoke_tests(
+            context, names, possible_peers, least_preferred=masters, hosts=context.cluster.hosts()
+        )
 
         passed = [name for name in names if name not in failures]
         failures |= readiness.wait_until_stable(context, passed)

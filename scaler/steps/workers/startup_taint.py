@@ -23,7 +23,10 @@ TAINT = Taint(key=STARTUP_TAINT, effect="NoSchedule")
 
 
 def candidates(plan: Plan) -> set[str]:
-    """Return the new workers of pools; the autoscaler manages no other nodes."""
+    """Return the names of the nodes that may get the startup taint: the new workers that belong to a pool.
+
+    The taint serves the autoscaler, which manages no other nodes.
+    """
     if plan.adds_to != "workers":
         return set()
     names = {host.name for host in plan.joining if host.pool}
@@ -34,7 +37,10 @@ def candidates(plan: Plan) -> set[str]:
 
 
 def choose_nodes(kube: Kube, plan: Plan, say: Callable[[str], None] = lambda _: None) -> set[str]:
-    """Return the nodes that get the startup taint: all candidates, or none if it may keep network pods off them."""
+    """Return the names of the nodes that get the startup taint.
+
+    All candidates get it, unless it may keep the network's pods off the nodes; then no node gets it.
+    """
     names = candidates(plan)
     if not names:
         return set()
@@ -46,7 +52,10 @@ def choose_nodes(kube: Kube, plan: Plan, say: Callable[[str], None] = lambda _: 
 
 
 def _reasons_against_taint(kube: Kube) -> list[str]:
-    """Return a reason for each DaemonSet of the network that lacks the toleration, or why none can be read."""
+    """Return a message for each DaemonSet of the network that does not tolerate the startup taint.
+
+    If reading the DaemonSets is forbidden, return the message of that error.
+    """
     try:
         daemonsets = kube.get(resources.DAEMON_SETS)
     except ForbiddenError as e:
