@@ -55,7 +55,8 @@ def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:
     changed_groups = {group for group in (plan.adds_to, plan.removes_from) if group}
     if not changed_groups:
         return []
-    if changed_groups != {"workers"}:
+    changes_control_plane = changed_groups != {"workers"}
+    if changes_control_plane:
         return [*plan.hosts, *cluster.control_plane.values()]
     hosts = [host for host in plan.hosts if host.name not in plan.dead]
     if not plan.removes_from and cluster.settings.balancer_on_each_node:
@@ -65,7 +66,7 @@ def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:
 
 
 def must_be_known(hosts: Iterable[Host]) -> None:
-    """Raise InputError if the address in the cluster of one of ``hosts`` is unknown."""
+    """Raise InputError if one of ``hosts`` has no known address; ``host.unresolved`` holds the reason."""
     messages = {
         host.name: f"{host.name}: its address in the cluster is unknown: {host.unresolved}"
         for host in hosts

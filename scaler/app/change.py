@@ -257,8 +257,9 @@ class Change:
         return True
 
     def perform(self, session: Runner, plan: AnyPlan) -> Outcome | None:
-        """Check, confirm and run a new ``plan``; None if it is empty, or with --plan."""
+        """Check, confirm and run a new ``plan``, and return its outcome; return None for an empty plan or --plan."""
         if self.first_plan:
+            # This is a later round of the command, and the user has confirmed only the first plan.
             plan = _limit_to_confirmed_hosts(plan, self.first_plan)
         self.must_allow(session, plan)
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
@@ -275,8 +276,9 @@ class Change:
         return self.confirm_and_run(session, proposal, tracker, committer)
 
     def _check_plan(self, session: Runner, plan: AnyPlan, tracker: Tracker | None) -> Update | None:
-        """Check that ``plan`` can run, and return its effect on the installer that built the cluster.
+        """Check that ``plan`` can run, and return the planned update of the installer's inventory, if any.
 
+        ``tracker`` maintains the inventory of the installer that built the cluster.
         If the plan is not going to run, an InputError is only a warning.
         """
         try:
@@ -322,7 +324,10 @@ class Change:
         return tracker, committer
 
     def check_digest(self, session: Runner, proposal: Proposal) -> None:
-        """Report the digest of the first plan for --plan and --expect; show and refuse a plan that is not expected."""
+        """Put the digest of the command's first plan into the report, if --plan or --expect was given.
+
+        If the digest differs from the value of --expect, show the plan and raise an error.
+        """
         expected = self.options.expect
         is_later_plan = self.first_plan is not None
         if is_later_plan or not (self.options.plan_only or expected):
@@ -348,7 +353,11 @@ class Change:
     def confirm_and_run(
         self, session: Runner, proposal: Proposal, tracker: Tracker | None = None, committer: Committer | None = None
     ) -> Outcome | None:
-        """Show, confirm and run ``proposal``; however the run ends, the inventories are updated and committed."""
+        """Show, confirm and run ``proposal``; return None if nothing was run.
+
+        Even if the run fails, ``tracker`` updates the inventory of the installer that built the cluster,
+        and ``committer`` commits the changes to Git.
+        """
         self.check_digest(session, proposal)
         self._show_and_confirm(session, proposal)
         if self.options.plan_only:
@@ -377,7 +386,7 @@ class Change:
         is_later_plan = self.first_plan is not None
         if self.options.plan_only or is_later_plan or not proposal.needs_confirmation:
             return
-        _must_be_possible(proposal.plan)
+        _user_must_be_able_to_run(proposal.plan)
         self.confirm()
         self._confirmed = proposed
         self.report.confirmed_plan = proposal.plan
@@ -455,19 +464,25 @@ class Change:
     def _lock_and_connect(
         self, cluster: Cluster, doing: str, connect: Callable[[Cluster], AbstractContextManager[sessions.Session]]
     ) -> Iterator[sessions.Session]:
-        """Hold the cluster's lock, and provide the session from ``connect``, with the option --prepare."""
+        """Lock the cluster, open a session with ``connect``, pass the option --prepare to it, and yield it.
+
+        ``doing`` is the command that others see in the lock.
+        """
         with self._lock(cluster.name, doing), connect(cluster) as session:
             session.prepare = self.options.prepare
             yield session
 
     def _lock(self, cluster: str, doing: str) -> AbstractContextManager[None]:
-        """Return the cluster's lock on this machine; --plan blocks nobody, but is refused while a change holds it."""
+        """Return a context manager that holds the cluster's lock on this machine.
+
+        --plan takes no lock while the lock is free. If a change holds it, --plan tries to take it and is refused.
+        """
         if self.options.plan_only and not lock.inspect(cluster):
             return nullcontext()
         return lock.locked(cluster, doing)
 
     def _warn_of_unfinished(self, cluster: str) -> None:
-        """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
+        """Warn if an earlier run is unfinished; the command can go on, since it reads the cluster's state anew."""
         if warning := history.unfinished_warning(cluster):
             self.report.say(f"warning: {warning}")
 
@@ -527,13 +542,13 @@ def _plan_changed_error(cluster: str, proposal: Proposal, digest: str, expected:
     return PlanChangedError(f"{message}; nothing was changed", hint=hint)
 
 
-def _must_be_possible(plan: AnyPlan) -> None:
-    """Raise InputError if this user can plan the change, but not run it: without a journal, or without ssh."""
+def _user_must_be_able_to_run(plan: AnyPlan) -> None:
+    """Raise InputError if this user cannot write journals, or lacks the entry in /etc/passwd that ssh needs."""
     journal.make_writable_dir(journal.state_dir())
     try:
         pwd.getpwuid(os.getuid())
     except KeyError:
-        # The plan of a managed cluster is no Plan, and needs no ssh.
+        # Only self-managed clusters, whose plans have the class Plan, need ssh.
         if isinstance(plan, Plan):
             raise InputError(
                 f"ssh does not work for user {os.getuid()}, who has no entry in /etc/passwd",

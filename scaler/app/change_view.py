@@ -42,7 +42,10 @@ class ChangeView:
         return self.plan.kind.result or "there"
 
     def result(self, cluster: Cluster, arrow: str) -> Iterable[str] | None:
-        """Return the parts of the line "Result"; ``arrow`` stands between an old and a new value."""
+        """Return None for the default "Result" line; a subclass can return the parts of its own line.
+
+        ``arrow`` is the symbol to print between an old and a new value.
+        """
         del cluster, arrow
         return None
 
@@ -51,11 +54,11 @@ class ChangeView:
         return self.plan.hosts
 
     def roles(self) -> Mapping[str, str] | None:
-        """Return the remark after each listed host, by the host's name."""
+        """Return None for the default remarks after the listed hosts; a subclass can return its own, by host name."""
         return None
 
     def details(self) -> Iterable[str]:
-        """Return the lines before the warnings; an empty plan prints them too."""
+        """Return no lines; a subclass can return lines to print before the warnings, even for an empty plan."""
         return ()
 
     def hosts_in_warnings(self) -> Collection[str]:
@@ -63,11 +66,11 @@ class ChangeView:
         return {host.name for host in self.plan.hosts}
 
     def notes(self) -> Iterable[str]:
-        """Return the lines about losses, which follow the warnings."""
+        """Return no lines; a subclass can return lines about losses, which are printed after the warnings."""
         return ()
 
     def phases(self) -> Iterable[str] | None:
-        """Return the summary of the steps, with a line for each phase."""
+        """Return None for the default summary of the steps; a subclass can return a line for each of its phases."""
         return None
 
     def order_before_batches(self) -> tuple[list[str], Sequence[StepSpec]]:
@@ -75,7 +78,10 @@ class ChangeView:
         return [], self.plan.steps
 
     def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterable[PlannedEdit]:
-        """Return all changes on existing hosts; ``common`` are the changes by steps that several commands share."""
+        """Return the edits on existing hosts: by default only ``common``, to which a subclass can add its own.
+
+        ``common`` are the edits by steps that several commands share.
+        """
         del cluster
         return common
 
@@ -84,11 +90,11 @@ class ChangeView:
         return section("Changes on existing hosts:", edits)
 
     def rollback(self) -> str | None:
-        """Return the text of the line "Rollback"."""
+        """Return None for the default "Rollback" line; a subclass can return its own text."""
         return None
 
     def result_data(self, outcome: Outcome | None) -> dict[str, Any]:
-        """Return the change's own keys of the JSON result; ``outcome`` is None if nothing was run."""
+        """Return no keys; a subclass can add its own to the JSON result. ``outcome`` is None if nothing was run."""
         del outcome
         return {}
 

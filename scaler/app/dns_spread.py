@@ -17,7 +17,11 @@ if TYPE_CHECKING:
 
 
 def add_to_join(session: Session, plan: Plan) -> Plan:
-    """Return ``plan`` with a step that spreads scaler's own CoreDNS; a plan for masters reports any other DNS."""
+    """Return ``plan`` with a step for the cluster's DNS, if the DNS pods would run on one node at most.
+
+    The step spreads a CoreDNS that scaler installed. For any other DNS, only a plan that adds masters gets the step,
+    which then just reports where the pods run.
+    """
     if plan.empty or not (_has_own_dns(session) or plan.adds_to == "masters"):
         return plan
     placement = _read_placement(session)

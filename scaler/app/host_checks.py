@@ -41,7 +41,8 @@ def affected_hosts(cluster: Cluster, plan: Plan) -> list[Host]:
     if plan.empty:
         return []
     hosts = list(plan.hosts)
-    # Without the API, a change does no more than remove a member of etcd, or is init, which lists all its hosts.
+    # A plan that runs without the Kubernetes API needs no further hosts:
+    # either it only removes a member of etcd, or it is the plan of init, which lists all its hosts.
     if _changes_control_plane(plan) and not plan.without_api:
         balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
         hosts += [*cluster.masters, *cluster.etcd]
@@ -53,29 +54,30 @@ def affected_hosts(cluster: Cluster, plan: Plan) -> list[Host]:
 
 
 def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list[str]:
-    """Raise PreflightError if a host of ``plan`` lacks what its steps need; add the others to ``checked``.
+    """Check the hosts that ``plan`` affects; raise PreflightError if one of them cannot run its steps.
 
-    Returns the hosts on which the files of a load balancer may have been changed by hand. A host that does not answer
-    is left to the steps: some can do without it.
+    Hosts named in ``checked`` are skipped. If no check fails, the other hosts are added to that set.
+    An unreachable host is not refused here, since some steps can do without it.
+    Returns the names of the hosts whose load balancer files may have been edited by hand.
     """
     hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
     to_prepare = prepare_hosts.planned(plan)
     results = on_each(hosts, lambda host: _check(ssh, cluster, plan, host, prepare=host.name in to_prepare))
-    findings = []
-    edited = []
+    failures = []
+    edited_balancers = []
     for name, result in results.items():
         if isinstance(result, UnreachableError):
             continue
         if isinstance(result, ScalerError):
-            findings.append(Finding(check="system", host=name, message=result.message, remedy=result.hint))
+            failures.append(Finding(check="system", host=name, message=result.message, remedy=result.hint))
         else:
-            findings += [finding for finding in result.findings if not finding.warning]
+            failures += [finding for finding in result.findings if not finding.warning]
             if result.edited:
-                edited.append(name)
-    if findings:
-        raise PreflightError(as_text(findings), hint=NEXT_STEP)
+                edited_balancers.append(name)
+    if failures:
+        raise PreflightError(as_text(failures), hint=NEXT_STEP)
     checked.update(host.name for host in hosts)
-    return edited
+    return edited_balancers
 
 
 def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[Finding]:
@@ -110,14 +112,14 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool)
     if host not in plan.joining:
         # scaler installs no packages on hosts that are in service.
         balancer_violations = [violation._replace(preparation=None) for violation in balancer_violations]
-    by_check = {"system": list(system.old_python(facts)), "balancer": balancer_violations}
+    violations_by_check = {"system": list(system.old_python(facts)), "balancer": balancer_violations}
     if is_new_balancer and facts.firewalld:
         interface = interface_of(ssh, host, host.address)
         ports = _balancer_ports(cluster, host)
-        by_check["firewalld"] = list(firewall.closed_ports(facts.firewalld, interface, ports))
+        violations_by_check["firewalld"] = list(firewall.closed_ports(facts.firewalld, interface, ports))
 
     findings = []
-    for check, violations in by_check.items():
+    for check, violations in violations_by_check.items():
         findings += [violation.as_finding(check, host.name, prepare=prepare) for violation in violations]
     return _Result(findings, facts.edited)
 

@@ -21,7 +21,7 @@ def place_of(name: str) -> Path:
     try:
         return places.find(name, [_labs_directory() / name / "inventory"])
     except InputError as e:
-        # An inventory that exists, but cannot be read, has an error without a hint.
+        # Suggest a new inventory only if none was found. If one exists but cannot be read, the error has no hint.
         hint = f"{e.hint}; or create it: scaler inventory new {shlex.quote(name)}" if e.hint else ""
         raise InputError(e.message, hint=hint) from e
 

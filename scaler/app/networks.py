@@ -78,7 +78,10 @@ class NetworkSnapshot(NamedTuple):
 def inspect(
     session: Session, state: ClusterState, *, without: Collection[str] = (), lost: Sequence[Host] = ()
 ) -> NetworkSnapshot:
-    """Read the network from its own API, and the kube-proxy mode from Ready nodes, except those in ``without``."""
+    """Return a snapshot of the pod network, of the kube-proxy mode, and of the setup of the running nodes.
+
+    The nodes named in ``without`` are not queried. ``lost`` are members of etcd that the session's cluster lacks.
+    """
     settings = session.cluster.settings
     survey = _NodeSurvey(session)
     with Threads(1) as pool:
@@ -187,15 +190,20 @@ class _NodeSurvey:
         return ExistingProxy(why="; ".join(reasons) or "no node of the inventory is Ready")
 
     def query(self, hosts: Sequence[Host]) -> ExistingProxy | None:
-        """Query the first few ``hosts`` in parallel; return the first kube-proxy mode that one reports in time."""
+        """Query the first few ``hosts`` in parallel; return the first kube-proxy mode that one reports in time.
+
+        Also records the state of each answering node in ``self.nodes``, and why a host reported no mode.
+        """
         hosts = hosts[:_AT_ONCE]
         # A host counts as silent until it has answered.
         for host in hosts:
             self._problems[host.name] = f"{host.name}: no answer in {limit_text(SECONDS)}"
         with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
-            tasks = {pool.submit(running.inspect, self._session.ssh, host, etcd=False): host.name for host in hosts}
-            for task in as_completed(tasks, timeout=scaled(SECONDS)):
-                name = tasks[task]
+            name_by_task = {
+                pool.submit(running.inspect, self._session.ssh, host, etcd=False): host.name for host in hosts
+            }
+            for task in as_completed(name_by_task, timeout=scaled(SECONDS)):
+                name = name_by_task[task]
                 try:
                     host_state = task.result()
                 except ScalerError as e:
@@ -215,6 +223,7 @@ class _NodeSurvey:
         elif "kube-proxy" in host_state.components:
             self._problems[name] = f"{name}: kube-proxy does not report its mode"
         else:
+            # Drop the "no answer" entry that every queried host starts with.
             del self._problems[name]
             self._hosts_without_proxy.append(name)
 

@@ -109,19 +109,19 @@ def _must_suit_role(cluster: Cluster, host: Host, role: str) -> None:
 
 def _conflicting_groups(cluster: Cluster, host: Host, role: str) -> list[str]:
     """Return the groups of the inventory that keep ``host`` from getting ``role``."""
-    groups = [group for group in _GROUP_OF_ROLE.values() if _is_in_group(cluster, host, group)]
+    current_groups = [group for group in _GROUP_OF_ROLE.values() if _is_in_group(cluster, host, group)]
     if role == "worker":
-        return [group for group in groups if group != "workers"]
-    if _GROUP_OF_ROLE[role] in groups:
+        return [group for group in current_groups if group != "workers"]
+    if _GROUP_OF_ROLE[role] in current_groups:
         # A host that has the role already is reported later, after the cluster was inspected.
         return []
-    if role == "load balancer" and "masters" in groups:
+    if role == "load balancer" and "masters" in current_groups:
         return []
     if role == "master":
-        # A worker can become a master. A load balancer can only if the inventory has it on standby too.
+        # A worker can become a master. A load balancer can become one only if it is also on standby.
         allowed = {"workers", "loadbalancers"} if _is_in_group(cluster, host, "standby") else {"workers"}
-        return [group for group in groups if group not in allowed]
-    return groups
+        return [group for group in current_groups if group not in allowed]
+    return current_groups
 
 
 def _is_in_group(cluster: Cluster, host: Host, group: str) -> bool:

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     Group = Literal["workers", "masters", "etcd"]
 
 # So many workers, and as many masters, show which routes the running nodes have.
-_SAMPLE = 2
+_SAMPLED_PER_GROUP = 2
 
 
 def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
@@ -80,7 +80,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
     with Threads(node_samples.PER_HOST * len(hosts), wait_on_exit=False) as pool:
         samples = node_samples.NodeSamples(pool, session.ssh, sample_nodes, resolv_confs)
         results = on_each(hosts, probe_host)
-        snapshot = existing()
+        network_snapshot = existing()
         samples.wait()
     probed, findings = _split_results(hosts, results)
     probed_hosts = [host for host in hosts if host.name in probed]
@@ -93,7 +93,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
         facts, clock = probed[host.name]
         other_new_hosts = [(other, probed[other.name].facts) for other in probed_hosts if other.name != host.name]
         running_nodes, sample_warnings = samples.of(host)
-        subject = NewHost(
+        new_host = NewHost(
             host=host,
             facts=facts,
             clock=clock,
@@ -102,16 +102,16 @@ def inspect(  # noqa: PLR0913 - all but three are named
             others=tuple(other_new_hosts),
             ca_digest=ca_digest,
             becomes=becomes,
-            network=snapshot.network,
-            existing=snapshot.proxy,
+            network=network_snapshot.network,
+            existing=network_snapshot.proxy,
             model=model,
-            glibc=_glibc(session, host, becomes, model),
+            glibc=_required_glibc(session, host, becomes, model),
             site_routes=routes_of_site,
             running=running_nodes,
-            features=snapshot.features,
+            features=network_snapshot.features,
         )
-        host_findings = preflight.examine(subject, prepare=session.may_prepare)
-        _record_in_session(session, subject, host_findings, probe_host)
+        host_findings = preflight.examine(new_host, prepare=session.may_prepare)
+        _record_in_session(session, new_host, host_findings, probe_host)
         if host.address in fenced_addresses:
             # The masters drop connections from a fenced address until the plan's step lifts the fence.
             host_findings = [finding for finding in host_findings if finding.check != "reach"]
@@ -142,7 +142,9 @@ def _record_in_session(
     facts = subject.facts
     session.machine_ids[name] = facts.machine_id
     # On an adopted cluster, a node's files without scaler's receipt may be from the cluster's installer.
-    if subject.ours or (session.cluster.settings.adopted and facts.leftovers and not facts.receipt):
+    has_foreign_node_files = bool(facts.leftovers) and not facts.receipt
+    installed_by_scaler = subject.ours
+    if installed_by_scaler or (session.cluster.settings.adopted and has_foreign_node_files):
         session.installed.add(name)
     checks_to_repeat = {finding.check for finding in findings if finding.preparation}
     if checks_to_repeat:
@@ -178,7 +180,7 @@ def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, pro
     node_addresses: set[str] = set()
     for node in state.nodes:
         node_addresses.update(entry.address for entry in node.status.addresses)
-    sample = masters[:_SAMPLE] + workers[:_SAMPLE]
+    sample = masters[:_SAMPLED_PER_GROUP] + workers[:_SAMPLED_PER_GROUP]
     results = on_each(sample, lambda host: site_routes(session.ssh, host, node_addresses))
     node_by_route = {}
     for name, result in results.items():
@@ -189,7 +191,11 @@ def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, pro
 
 
 def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerModel | None) -> bytes:
-    """Return the ca.crt that new hosts get; ``ca`` is the kubeconfig's, and empty if there is no cluster yet."""
+    """Return the content of the ca.crt that new hosts get.
+
+    ``ca`` is the CA certificate in the admin's kubeconfig, or empty if there is no cluster yet.
+    It is returned unchanged if it is empty, or if the hosts are built from a worker ``model``.
+    """
     settings = session.cluster.settings
     if model or not ca:
         return ca
@@ -198,8 +204,11 @@ def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerMode
     return session.installer.masters.ca_file(settings)
 
 
-def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | None) -> dict[str, str]:
-    """Return the oldest glibc that each program of the worker model needs; without a model, containerd and runc."""
+def _required_glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | None) -> dict[str, str]:
+    """Return the minimum version of glibc for each program that ``host`` will get.
+
+    With a worker ``model``, these are the model's programs. Otherwise they are containerd and runc from the store.
+    """
     if model:
         requirements = {path: binaries.needs(program) for path, program in model.programs.items()}
         return {path: requirement.glibc for path, requirement in requirements.items() if requirement}
@@ -228,12 +237,19 @@ def must_pass(findings: Sequence[Finding]) -> list[str]:
 
 
 def with_fence(session: Session, plan: Plan) -> Plan:
-    """Return ``plan`` with the step that updates the fence of an earlier restore, if its hosts need that."""
+    """Return ``plan`` with a step that updates the fence, if the plan's hosts need that.
+
+    The fence is the list of addresses whose connections the masters drop since an earlier restore.
+    """
     return prepare_hosts.add_fence_step(plan, fenced.read(session.cluster))
 
 
 def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], to_boot: Collection[str] = ()) -> Plan:
-    """Return ``plan`` with the steps that update the fence and, if scaler may prepare hosts, fix ``findings``."""
+    """Return ``plan`` with the steps that prepare its hosts.
+
+    One step updates the addresses that an earlier restore has blocked (the fence). If scaler may prepare hosts,
+    another step fixes ``findings``. ``to_boot`` names the hosts that cannot be checked until they have booted.
+    """
     plan = with_fence(session, plan)
     if not session.may_prepare:
         return plan

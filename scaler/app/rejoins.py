@@ -55,15 +55,15 @@ class RejoinFinder:
         results = on_each(hosts, lambda host: installed_node.read(self.session.ssh, host))
         for host in hosts:
             node = self.state.node(host.name)
-            result = results[host.name]
+            installation_or_error = results[host.name]
             rejoin_is_unfinished = node is not None and BEFORE_ANNOTATION in node.metadata.annotations
             must_rejoin = node is None or host.name in without_role or rejoin_is_unfinished
             try:
-                if not isinstance(result, ScalerError):
-                    self._decide(host, node, result, must_rejoin=must_rejoin)
+                if not isinstance(installation_or_error, ScalerError):
+                    self._decide(host, node, installation_or_error, must_rejoin=must_rejoin)
                 # A host that cannot be read is refused only if the API shows that it has to join again.
                 elif must_rejoin or (node and self._stray_pods(node)):
-                    self._refuse(host, result)
+                    self._refuse(host, installation_or_error)
             except ScalerError as e:
                 self._refuse(host, e)
 

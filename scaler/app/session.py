@@ -149,9 +149,10 @@ class Session(Runner):
         return tls.fetch_certificate(self.routes.to(address, port), port)
 
     def own_members(self) -> set[int]:
-        """Return the IDs of the members of etcd that runs of scaler added to this cluster.
+        """Return the IDs of the members of etcd that runs of scaler added, according to their journals.
 
-        The journal of a run that was killed before it recorded the ID has the peer URL, which identifies the learner.
+        A run records the peer URL before it adds a member, and the hexadecimal ID afterwards.
+        If the run was killed in between, the ID is looked up among etcd's learners by that URL.
         """
         member_ids = set()
         urls_without_id: set[str] = set()
@@ -209,7 +210,7 @@ class Session(Runner):
     def context_for_planning(
         self, change: str, hosts: Sequence[Host] = (), *, adds_to: Group | Literal[""] = "", dead: tuple[str, ...] = ()
     ) -> StepContext:
-        """Return the context of the plan for ``change`` before it has steps, to read the cluster as they will."""
+        """Return a step context around a plan without steps, so that planning can read the cluster as steps do."""
         plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), adds_to=adds_to, dead=dead)
         return self.context(plan)
 
@@ -232,10 +233,11 @@ class Session(Runner):
         return self.with_skipped_balancers(plan_with_files, warnings)
 
     def check(self, plan: AnyPlan) -> None:
-        """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.
+        """Raise an error if ``plan`` cannot run; the plan of a managed cluster is not checked here.
 
-        Raises StalePlanError if another command changed it since planning, and PreflightError if a host that the plan
-        touches lacks what its steps need.
+        StalePlanError: another command has changed the inventory since planning.
+        InputError: an address is unknown, or the inventory could not be written at the end of the run.
+        PreflightError: a host that the plan touches cannot run its steps.
         """
         if not isinstance(plan, Plan):
             return
@@ -250,10 +252,11 @@ class Session(Runner):
         self._check_hosts(plan)
 
     def _check_hosts(self, plan: Plan) -> None:
-        """Refuse ``plan`` if a host cannot run its steps, or a load balancer that was edited by hand refuses it."""
+        """Refuse ``plan`` if a host cannot run its steps, or if manual edits on a load balancer cannot be kept."""
         # Nothing runs on a load balancer that is down, so it needs no check, unless the host has another role.
         with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
-        self.checked |= self.balancers_down.keys() - with_other_role
+        hosts_to_skip = self.balancers_down.keys() - with_other_role
+        self.checked |= hosts_to_skip
         edited_balancers = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
         if edited_balancers:
             balancer_files.must_be_kept(self.context(plan), self.ssh, edited_balancers)
@@ -262,12 +265,13 @@ class Session(Runner):
         """Run ``plan``, record its failed joins, and forget the cached dates of the certificates that it renews."""
         if not isinstance(plan, Plan):
             return super().run(plan, observers)
-        joins = JoinRecorder(plan)
-        outcome = super().run(plan, [*observers, joins])
+        join_recorder = JoinRecorder(plan)
+        outcome = super().run(plan, [*observers, join_recorder])
         if plan.kind.renews_certificates:
-            renewed_hosts = set(outcome.succeeded) - outcome.later.keys()
+            postponed_hosts = outcome.later.keys()
+            renewed_hosts = set(outcome.succeeded) - postponed_hosts
             last_seen.forget(self.cluster, renewed_hosts)
-        return joins.record(self.kube, outcome)
+        return join_recorder.record(self.kube, outcome)
 
     def roll_back(
         self,

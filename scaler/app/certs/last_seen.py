@@ -28,7 +28,7 @@ class _Stored(Value):
 
 
 def read(cluster: Cluster) -> list[CertificateSnapshot]:
-    """Return what was last read on the hosts that are workers now; nothing if the file cannot be used."""
+    """Return the cached certificates of the current workers; the list is empty if the cache cannot be read."""
     try:
         stored = _Stored.model_validate_json((state_dir() / cluster.name / _FILE).read_bytes())
     except (OSError, ValidationError):

@@ -68,8 +68,8 @@ def inspect(
     addresses.must_be_known([*hosts, *lost, *cluster.control_plane.values()])
     installer = session.installer.masters
     installer.check_local_files(cluster, hosts, becomes, session.clock.now())
-    if why := etcd_versions.refusal(cluster.settings.etcd_version):
-        raise GuardError(why, hint="upgrade etcd first")
+    if version_refusal := etcd_versions.refusal(cluster.settings.etcd_version):
+        raise GuardError(version_refusal, hint="upgrade etcd first")
 
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     lost_peer_urls = [etcd_health.peer_url(host) for host in lost]
@@ -91,6 +91,7 @@ def inspect(
 
     if lost:
         _others_must_be_healthy(etcd_state, lost_peer_urls)
+    # Record for the steps when etcd was last known to be stable.
     session.stable_at = session.clock.monotonic()
     if difference := etcd_health.data_difference(session.etcd, etcd_state):
         raise GuardError(difference, hint="find the inconsistent member first; nothing was changed")
@@ -133,7 +134,10 @@ def _inspect_cluster(
     lost: Sequence[Host],
     progress: Callable[[str], None],
 ) -> ClusterSnapshot:
-    """Read nodes, masters, load balancers and the new hosts; raises PreflightError with the problems."""
+    """Check the running cluster and the ``hosts`` that join the group ``becomes``; return a snapshot for the plan.
+
+    ``lost`` are permanently lost hosts that are removed first. Raises PreflightError with the problems.
+    """
     cluster = session.cluster
     installer = session.installer.masters
     names = [host.name for host in hosts]
@@ -147,13 +151,14 @@ def _inspect_cluster(
         _check_kubernetes_version(cluster, state)
     installer.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     running_hosts = parity.RunningHosts(session, becomes, lost)
-    table = _read_membership(session, hosts, becomes, lost)
-    warnings = check_membership(table, cluster, new=names, leaving=lost_names)
-    serving = table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
+    membership_table = _read_membership(session, hosts, becomes, lost)
+    warnings = check_membership(membership_table, cluster, new=names, leaving=lost_names)
+    serving_names = membership_table.hosts_of(RowKind.VOTERS) | membership_table.hosts_of(RowKind.BACKENDS)
     network = networks.NetworkSnapshot()
     if becomes == "masters" and hosts:
-        not_serving = [host for host in new_hosts if host.name not in serving]
+        not_serving = [host for host in new_hosts if host.name not in serving_names]
         promotion.must_be_possible(cluster, state, not_serving)
+        # A lost master is a member of etcd only if etcd runs on the masters.
         lost_members = lost if cluster.own_etcd else ()
         network = networks.inspect(session, state, without=names + lost_names, lost=lost_members)
 
@@ -165,14 +170,17 @@ def _inspect_cluster(
         build = installer.prepare_build(session, _without_nodes(state, lost_names), addition, progress)
         findings = _run_preflight(session, state, addition, build, network)
     rejoin_finder = _find_rejoins(session, state, addition)
-    findings = _without_expected(findings + rejoin_finder.findings, serving)
+    findings = _without_expected(findings + rejoin_finder.findings, serving_names)
     warnings += [*build.warnings, *network.warnings]
     warnings += preflight.must_pass(findings)
     warnings += running_hosts.check(addition)
 
     # New hosts inherit the profile of the running control plane, not that of the kubelets.
-    existing = network._replace(profile=running_hosts.profile).existing_nodes
-    return ClusterSnapshot(state, table, tuple(warnings), existing, build, tuple(findings), rejoin_finder.rejoins)
+    network_with_profile = network._replace(profile=running_hosts.profile)
+    inherited_settings = network_with_profile.existing_nodes
+    return ClusterSnapshot(
+        state, membership_table, tuple(warnings), inherited_settings, build, tuple(findings), rejoin_finder.rejoins
+    )
 
 
 def _read_state(session: Session, becomes: Group) -> ClusterState:
@@ -201,7 +209,8 @@ def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lo
     context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), adds_to=becomes, dead=lost_names)
     with balancer_checks.as_preflight_error():
         # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
-        return membership.inspect(context, everywhere=not session.cluster.own_etcd, configured=True)
+        etcd_is_external = not session.cluster.own_etcd
+        return membership.inspect(context, everywhere=etcd_is_external, configured=True)
 
 
 def _without_nodes(state: ClusterState, names: Collection[str]) -> ClusterState:
@@ -218,7 +227,7 @@ def _run_preflight(
     api_servers = []
     if addition.group == "masters":
         api_servers = [f"{master.address}:6443" for master in cluster.masters]
-    model = build.node_source.model if build.node_source else None
+    node_model = build.node_source.model if build.node_source else None
     return preflight.inspect(
         session,
         addition.hosts,
@@ -227,13 +236,16 @@ def _run_preflight(
         endpoints=api_servers,
         becomes=addition.group,
         existing=lambda: network,
-        model=model,
+        model=node_model,
         leftovers=build.leftovers,
     )
 
 
 def _find_rejoins(session: Session, state: ClusterState, addition: Addition) -> RejoinFinder:
-    """Inspect the new masters that are workers or still have a node installed; not on an adopted cluster."""
+    """Return a finder that has inspected the new masters which are workers or still have a node installed.
+
+    The finder stays empty for members of etcd, and on an adopted cluster, where masters copy a reference master.
+    """
     finder = RejoinFinder(session, state, as_masters=True)
     if addition.group == "masters" and not session.cluster.settings.masters_from_reference:
         workers = {node.name for node in state.nodes if not node.is_master}
@@ -254,8 +266,9 @@ def _without_expected(findings: Sequence[Finding], serving: Collection[str]) -> 
 def check_membership(
     table: MembershipTable, cluster: Cluster, new: Collection[str], leaving: Collection[str] = ()
 ) -> list[str]:
-    """Raise PreflightError if control-plane membership is inconsistent, apart from the hosts of this command.
+    """Raise PreflightError if a list of masters or etcd members (a row of ``table``) differs from the inventory.
 
+    The ``new`` and ``leaving`` hosts of this command are not counted as differences.
     Returns a warning for each difference that this run will correct.
     """
     etcd_members = {host.name for host in cluster.etcd}
@@ -264,6 +277,7 @@ def check_membership(
     warnings = []
     hint = "finish or undo the earlier change first (the same command again finishes it)"
     for row in table.rows:
+        # Skip a list that is kept on a leaving host.
         if row.owner in leaving:
             continue
         expected = etcd_members if row.of_etcd else masters

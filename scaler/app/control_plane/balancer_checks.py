@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def as_preflight_error() -> Iterator[None]:
-    """Report the StepError of a read that is shared with the steps as a PreflightError."""
+    """Turn a StepError in the block into a PreflightError, for code of the steps that is called during planning."""
     try:
         yield
     except StepError as e:
@@ -42,26 +42,31 @@ def uses_balancers(plan: Plan) -> bool:
     """Return whether ``plan`` changes backends, or disables a master for new certificates."""
     if changes_balancers(plan):
         return True
-    return plan.kind.renews_certificates and bool(plan.batches("disables-backend"))
+    disabling_steps = plan.batches("disables-backend")
+    return plan.kind.renews_certificates and bool(disabling_steps)
 
 
 def inspect(context: StepContext) -> list[str]:
-    """Read the load balancers, and return the warnings for the plan; raises an error if its run would fail on one."""
+    """Return warnings about the load balancers that are down or have stale backends.
+
+    Raises an error if a load balancer would make the run of the plan fail.
+    """
     plan = context.plan
     with as_preflight_error():
-        stale = host_list(_with_stale_backends(context))
+        stale_balancers = host_list(_with_stale_backends(context))
     _must_keep_vip(context)
     down_warnings = member_lists.balancer_warnings(plan, context.cluster, context.balancers_down)
     warnings = [warning for warning in down_warnings if warning not in plan.warnings]
-    if stale:
-        warnings.append(_check_stale_backends(context, stale))
+    if stale_balancers:
+        warnings.append(_check_stale_backends(context, stale_balancers))
     return warnings
 
 
 def _must_keep_vip(context: StepContext) -> None:
     """Raise GuardError if no load balancer can take over the VIP from a master that leaves."""
     plan = context.plan
-    if plan.removes_from != "masters" or plan.batches("adds-balancer"):
+    steps_adding_balancers = plan.batches("adds-balancer")
+    if plan.removes_from != "masters" or steps_adding_balancers:
         return
     for host in plan.reachable(plan.leaving):
         if why := why_vip_stays(context, host):
@@ -94,13 +99,14 @@ def inspect_for_rollback(context: StepContext) -> tuple[str, ...]:
 def _with_stale_backends(context: StepContext) -> Iterator[str]:
     """Yield the load balancers whose backends differ from the masters, apart from the hosts that join or leave."""
     plan = context.plan
-    changing = {host.address for host in (*plan.joining, *plan.leaving)}
-    masters = {host.address for host in context.cluster.masters} - changing
-    # The other drivers disable a master by deleting it, and add a missing one when they enable the masters.
-    lists_disabled = isinstance(driver_of(context), WithSocket)
+    joining_or_leaving = {host.address for host in (*plan.joining, *plan.leaving)}
+    master_addresses = {host.address for host in context.cluster.masters} - joining_or_leaving
+    # A driver with a control socket keeps a disabled master in its list, so no master may be missing there.
+    # Any other driver deletes a master to disable it, and adds missing masters back when it enables them.
+    must_list_all_masters = isinstance(driver_of(context), WithSocket)
     for name, backends in read_backends(context).items():
-        addresses = {backend.address for backend in backends} - changing
-        surplus = addresses - masters
-        missing = masters - addresses
-        if surplus or (lists_disabled and missing):
+        backend_addresses = {backend.address for backend in backends} - joining_or_leaving
+        surplus = backend_addresses - master_addresses
+        missing = master_addresses - backend_addresses
+        if surplus or (must_list_all_masters and missing):
             yield name

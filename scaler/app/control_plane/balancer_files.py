@@ -25,11 +25,15 @@ _SAMPLED_WORKERS = 3
 
 def changes_balancers(plan: Plan) -> bool:
     """Return whether a step of ``plan`` may write the configuration of load balancers."""
-    return bool(plan.batches("sets-backends", "restarts-api-servers"))
+    writing_steps = plan.batches("sets-backends", "restarts-api-servers")
+    return bool(writing_steps)
 
 
 def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
-    """Return the plan of ``context`` with the files of the existing load balancers that it edits."""
+    """Return the plan of ``context``, with ``balancer_files`` set to the paths that it edits on load balancers.
+
+    This applies only to a driver that edits existing files in place.
+    """
     plan = context.plan
     cluster = context.cluster
     driver = lb.driver_for(cluster.settings.loadbalancer)
@@ -37,12 +41,14 @@ def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
         return plan
     reachable = {balancer.name for balancer in reachable_balancers(context)}
     candidates = (*cluster.workers[:_SAMPLED_WORKERS], *cluster.masters, *cluster.loadbalancers)
-    hosts = {host.name: host for host in candidates if host.name in reachable}
+    balancer_hosts = {host.name: host for host in candidates if host.name in reachable}
     # Unlike the context's client, ``ssh`` does not retry: a host that does not answer is left to the steps.
-    without_retries = lb.BalancerClients(clients(context).cluster, ssh, playbook_runner(context), "")
-    results = on_each(hosts.values(), lambda host: driver.files_on(without_retries, host))
+    clients_without_retries = lb.BalancerClients(
+        cluster=clients(context).cluster, ssh=ssh, play=playbook_runner(context), ca=""
+    )
+    files_by_host = on_each(balancer_hosts.values(), lambda host: driver.files_on(clients_without_retries, host))
     paths: set[str] = set()
-    for result in results.values():
+    for result in files_by_host.values():
         if not isinstance(result, ScalerError):
             paths.update(result)
     return plan.model_copy(update={"balancer_files": tuple(sorted(paths))})

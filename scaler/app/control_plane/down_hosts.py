@@ -37,8 +37,8 @@ def with_down_host_hints(
         except ScalerError as e:
             has_unhealthy_member = isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY
             if is_silent(e) or has_unhealthy_member:
-                named = {host if isinstance(host, str) else host.name for host in hosts}
-                if advice := _down_host_advice(session, named):
+                host_names = {host if isinstance(host, str) else host.name for host in hosts}
+                if advice := _down_host_advice(session, host_names):
                     e.hint = f"{e.hint}; {advice}" if e.hint else advice
             raise
 

@@ -19,11 +19,13 @@ if TYPE_CHECKING:
 def add_to_plan(session: Session, plan: Plan) -> Plan:
     """Return ``plan`` with an update of the CNI's list of etcd members, if the CNI keeps its data in this etcd."""
     cluster = session.cluster
-    # A repair has no group; it checks the list even if it has no other step.
-    group = plan.removes_from or plan.adds_to
-    if plan.without_api or (group and plan.empty):
+    changed_group = plan.removes_from or plan.adds_to
+    # A repair neither adds nor removes hosts. It checks the CNI's list even if its plan is empty.
+    is_repair = not changed_group
+    if plan.without_api or (plan.empty and not is_repair):
         return plan
-    if group == "masters" and not cluster.own_etcd:
+    if changed_group == "masters" and not cluster.own_etcd:
+        # etcd runs on separate hosts, so its members stay the same.
         return plan
     driver = cni.driver_for(cluster.settings.cni)
     etcd_list = driver.etcd_list(networks.clients(session, plan.joining))
@@ -34,5 +36,5 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
     joining_urls = [client_url(host) for host in plan.joining]
     new_or_lost = [*plan.hosts_of("adds-node"), *plan.dead]
     nodes = kube.nodes(session.kube, new_or_lost) if new_or_lost else ()
-    node_names = {node.name for node in nodes}
-    return etcd_clients.add_to(plan, etcd_list, staying_urls, joining_urls, node_names)
+    new_or_lost_with_node = {node.name for node in nodes}
+    return etcd_clients.add_to(plan, etcd_list, staying_urls, joining_urls, new_or_lost_with_node)

@@ -38,26 +38,29 @@ class RunningHosts:
         components: tuple[str, ...] = tuple(COMPONENTS) if becomes == "masters" else ()
         if runs_etcd:
             components += (ETCD,)
-        self._setups = setups.read_all(session.ssh, getattr(cluster, becomes), components)
+        self._running_setups = setups.read_all(session.ssh, getattr(cluster, becomes), components)
         if becomes == "masters":
-            _must_run_api_servers(self._setups)
+            _must_run_api_servers(self._running_setups)
         # A lost host cannot be read, but the comparison must still recognise its name and address.
         lost_setups = [setups.Setup(host, setups.ControlPlaneSettings()) for host in lost]
-        self._known = [*self._setups, *lost_setups]
-        self._comparison = Comparison(self._known, cluster.settings.control_plane_may_differ)
+        self._running_and_lost_setups = [*self._running_setups, *lost_setups]
+        self._comparison = Comparison(self._running_and_lost_setups, cluster.settings.control_plane_may_differ)
         self._quotas = etcd_health.read_quotas(session.etcd) if runs_etcd else {}
 
     @property
     def profile(self) -> str:
-        """The profile that new hosts get from scaler's roles."""
-        return setups.profile(self._setups)
+        """Return the profile of scaler's Ansible roles that the running hosts have, and that new hosts inherit."""
+        return setups.profile(self._running_setups)
 
     def addition_of(self, new: Sequence[Host]) -> Addition:
-        """Return the ``new`` hosts with the certificate names, files and etcd quota that the running hosts have."""
+        """Return an Addition: the ``new`` hosts, and the settings that they inherit from the running hosts.
+
+        These settings are the names in serving certificates, the files of each component, and the quota of etcd.
+        """
         certificate_names = {}
         for flag, shared_names in self._comparison.shared_names().items():
             certificate_names[flag] = (*shared_names, *credentials.extra_sans(self._session.cluster, flag))
-        reference = self._setups[0]
+        reference = self._running_setups[0]
         files = {component: _compared_files(reference, component) for component in reference.found.processes}
         quota = etcd_health.largest_quota(self._quotas.values())
         if quota == QUOTA_BYTES:
@@ -66,9 +69,11 @@ class RunningHosts:
         return Addition(hosts=new, group=self._group, names=certificate_names, files=files, quota=quota)
 
     def check(self, addition: Addition) -> list[str]:
-        """Raise PreflightError if the new hosts cannot equal all running ones; return warnings."""
+        """Raise PreflightError if the settings of the running and the new hosts would differ; else return warnings."""
         installer = self._session.installer.masters
-        planned = [installer.predict_setup(self._session, addition, host, self._setups) for host in addition.hosts]
+        planned = [
+            installer.predict_setup(self._session, addition, host, self._running_setups) for host in addition.hosts
+        ]
         differences, remedies, settings_to_keep = self._describe_differences(planned)
         if not addition.hosts:
             # If no host is added, differences between the running hosts are only warnings.
@@ -89,7 +94,7 @@ class RunningHosts:
         for component, setting in sorted(by_setting):
             by_host_pair = by_setting[component, setting]
             reference = self._choose_reference(component, setting, by_host_pair, planned)
-            for setup in (*self._setups, *planned):
+            for setup in (*self._running_setups, *planned):
                 differences = by_host_pair.get((setup.host.name, reference.host.name))
                 if differences:
                     lines += map(str, differences)
@@ -98,12 +103,15 @@ class RunningHosts:
         return lines, remedies, settings_to_keep
 
     def _find_differences(self, planned: Sequence[Setup]) -> dict[tuple[str, str], _Differences]:
-        """Compare every host with each running host; return the differences by component and setting."""
+        """Compare each running or ``planned`` host with each other running host.
+
+        Returns the differences, grouped first by (component, setting) and then by the pair of host names.
+        """
         may_differ = self._session.cluster.settings.control_plane_may_differ
-        comparison = Comparison([*self._known, *planned], may_differ)
+        comparison = Comparison([*self._running_and_lost_setups, *planned], may_differ)
         by_setting: dict[tuple[str, str], _Differences] = {}
-        for setup in (*self._setups, *planned):
-            for running in self._setups:
+        for setup in (*self._running_setups, *planned):
+            for running in self._running_setups:
                 if setup is running:
                     continue
                 host_pair = (setup.host.name, running.host.name)
@@ -130,25 +138,26 @@ class RunningHosts:
         # A difference can have one direction only, like a name that a certificate lacks.
         # So only a host from which another one differs is a candidate.
         candidate_names = {running_name for _, running_name in by_host_pair}
-        candidates = [setup for setup in self._setups if setup.host.name in candidate_names]
+        candidates = [setup for setup in self._running_setups if setup.host.name in candidate_names]
         return max(candidates, key=rank)
 
     def _name_warnings(self) -> Iterator[str]:
         """Yield a warning for each serving certificate of a running host that lacks names which new hosts get."""
         cluster = self._session.cluster
-        shared_names = self._comparison.shared_names()
-        # Running masters do not get the names of later load balancers, only the endpoint's name.
+        cluster_names_by_flag = self._comparison.shared_names()
+        # A certificate may lack the names of load balancers, which can be newer than it, but not the endpoint's name.
         optional_names: set[str] = set()
         for balancer in cluster.loadbalancers:
             optional_names.update(balancer.aliases)
         optional_names.discard(cluster.settings.api_host)
-        for setup in self._setups:
-            host_names = self._comparison.shared_names([setup])
+        for setup in self._running_setups:
+            host_names_by_flag = self._comparison.shared_names([setup])
+            # A certificate is identified by the flag that names its file, such as --tls-cert-file.
             for flag, component in compare.SERVING.items():
-                expected = set(shared_names[flag]) - optional_names
+                expected = set(cluster_names_by_flag[flag]) - optional_names
                 expected.update(credentials.extra_sans(cluster, flag))
-                missing = sorted(expected - set(host_names[flag]))
-                if host_names[flag] and missing:
+                missing = sorted(expected - set(host_names_by_flag[flag]))
+                if host_names_by_flag[flag] and missing:
                     yield (
                         f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "
                         "which new hosts get"
@@ -163,6 +172,7 @@ class RunningHosts:
         largest = etcd_health.largest_quota(quotas.values())
         for host in new:
             new_quota = installer.configured_quota(self._session.cluster, host) or largest
+            # A negative quota means no limit, so "<" cannot compare quotas.
             is_smaller = etcd_health.largest_quota([new_quota, largest]) != new_quota
             if is_smaller:
                 raise PreflightError(

@@ -19,9 +19,16 @@ if TYPE_CHECKING:
 
 
 def must_be_possible(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> None:
-    """Refuse workers of an adopted cluster: the node of a master has other files there, or does not exist."""
-    listed = {host.name for host in cluster.working()}
-    workers = [host.name for host in hosts if host.name in listed or add_master.has_worker_node(host, cluster, state)]
+    """Raise PreflightError if one of ``hosts`` is a worker and the cluster is adopted.
+
+    There, a new master copies a reference master, which has other node files than a worker, or is no node at all.
+    """
+    inventory_workers = {host.name for host in cluster.working()}
+    workers = [
+        host.name
+        for host in hosts
+        if host.name in inventory_workers or add_master.has_worker_node(host, cluster, state)
+    ]
     if workers and cluster.settings.masters_from_reference:
         raise PreflightError(
             f"{', '.join(workers)}: a worker of an adopted cluster cannot become a master while it is a node",
@@ -34,14 +41,17 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
 
     Raises PreflightError if the options in ``drain`` do not allow an eviction.
     """
-    names = plan.hosts_of("drains")
-    if not names:
+    worker_names = plan.hosts_of("drains")
+    if not worker_names:
         return plan
-    workers = [plan.host(name) for name in names]
+    workers = [plan.host(name) for name in worker_names]
+    # Check that each host is the machine of its Node.
     identities = must_be_same(session, state, workers, group="workers")
-    forecast = check_drain(session, state, names, drain)
-    warnings = [f"{name} is a worker: it is drained, and gets the role and the taints of a master" for name in names]
-    usable_nodes = [node for node in state.nodes if node.name not in names and node.takes_pods]
+    forecast = check_drain(session, state, worker_names, drain)
+    warnings = [
+        f"{name} is a worker: it is drained, and gets the role and the taints of a master" for name in worker_names
+    ]
+    usable_nodes = [node for node in state.nodes if node.name not in worker_names and node.takes_pods]
     if not usable_nodes and not session.cluster.settings.master_is_worker:
         warnings.append("no node is left that takes pods")
     warnings += [*plan.warnings, *forecast.warnings]

@@ -29,11 +29,12 @@ def is_affected(plan: Plan) -> bool:
 
 
 def must_allow(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
-    """Refuse a plan that would miss the load balancers of an unfinished move, or add a master that a move left out.
+    """Raise GuardError if an incomplete move of the API endpoint blocks the plan.
 
+    That is so if the move's run is unfinished, or if the certificate of a future backend lacks the endpoint's name.
     The hosts in ``checked`` were checked for an earlier plan of this command.
     """
-    # A lost host may be the reason why the move cannot finish.
+    # A plan that removes a dead host is allowed, since that host may be the reason why the move cannot finish.
     if not context.plan.dead:
         _must_have_no_unfinished_move(context.cluster)
     if context.cluster.loadbalancers:
@@ -57,10 +58,10 @@ def left_out_hosts(cluster: Cluster, runs: Sequence[history.Run]) -> tuple[str, 
 
 def _must_have_no_unfinished_move(cluster: Cluster) -> None:
     """Raise GuardError if a run has begun to replace the cluster's API endpoint, and has not finished."""
-    known = history.History(history.runs(cluster.name))
-    for run in reversed(known.unfinished()):
+    run_history = history.History(history.runs(cluster.name))
+    for run in reversed(run_history.unfinished()):
         if isinstance(run.plan, Plan) and run.plan.replaces_endpoint:
-            raise unfinished_error(known, run, run.plan.new_endpoint)
+            raise unfinished_error(run_history, run, run.plan.new_endpoint)
 
 
 def _must_have_name_in_certificates(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
@@ -70,7 +71,7 @@ def _must_have_name_in_certificates(context: StepContext, ssh: Ssh, checked: Col
     masters = without(context.masters, {*checked, *leaving})
     lacks_name = on_each(masters, partial(_lacks_endpoint_name, context, ssh))
     for master in masters:
-        # The result is an error if the master cannot be reached.
+        # "is True" skips an unreachable master, whose entry is an error instead of a boolean.
         if lacks_name[master.name] is True and not _is_backend(context, master):
             raise GuardError(
                 f"{master.name} cannot be a backend: the certificate of its API server lacks {settings.api_host}",
@@ -84,7 +85,9 @@ def _lacks_endpoint_name(context: StepContext, ssh: Ssh, master: Host) -> bool:
     by_address = https.Request(address=master.address, port=settings.api_server_port, ca=ca_of(context))
     by_name = by_address.model_copy(update={"name": settings.api_host})
     address_response, name_response = https.send(ssh, master, [by_address, by_name])
-    return bool(address_response.status) and not name_response.status
+    answers_by_address = bool(address_response.status)
+    answers_by_name = bool(name_response.status)
+    return answers_by_address and not answers_by_name
 
 
 def _is_backend(context: StepContext, master: Host) -> bool:

@@ -40,17 +40,20 @@ class MissingChange(NamedTuple):
 
 
 def must_be_current(session: Session, plan: AnyPlan) -> None:
-    """Raise OutdatedInventoryError if the inventory lacks a change of another machine, unless ``plan`` repeats it."""
+    """Raise OutdatedInventoryError if the inventory lacks a change that was made from another machine.
+
+    Such a change is a new API endpoint, or added or removed hosts. A ``plan`` that repeats the change is allowed.
+    """
     new_endpoint = plan.new_endpoint if isinstance(plan, Plan) else ""
-    if error := _endpoint_error(session, new_endpoint):
+    if error := _endpoint_error(session, planned=new_endpoint):
         raise error
-    missing = missing_changes(session)
-    if not missing or _repairs_inventory(plan, set(missing)):
+    missing_host_changes = missing_changes(session)
+    if not missing_host_changes or _repairs_inventory(plan, set(missing_host_changes)):
         return
-    # An inventory that lacks the endpoint too gets the endpoint first.
+    # If the inventory's endpoint is outdated too, let this plan correct it; the hosts are corrected afterwards.
     if new_endpoint and _endpoint_error(session):
         return
-    raise _hosts_error(session.cluster, missing)
+    raise _hosts_error(session.cluster, missing_host_changes)
 
 
 def _repairs_inventory(plan: AnyPlan, outdated: set[str]) -> bool:
@@ -67,7 +70,7 @@ def _repairs_inventory(plan: AnyPlan, outdated: set[str]) -> bool:
 
 @contextmanager
 def explaining_refusals(session: Session) -> Iterator[None]:
-    """Add to a refusal that the inventory lacks changes, which is the likely cause."""
+    """If the block refuses a change and the inventory is out of date, add that likely cause to the error."""
     try:
         yield
     except OutdatedInventoryError:
@@ -101,11 +104,11 @@ def _endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryErr
     """
     journals = _shared_journals(session)
     moves = [(journal.run, journal.summary.endpoint) for journal in journals if journal.summary.endpoint]
-    listed = session.cluster.settings.api_endpoint
-    if not any(move.old == listed for _, move in moves):
+    inventory_endpoint = session.cluster.settings.api_endpoint
+    if not any(move.old == inventory_endpoint for _, move in moves):
         return None
     run, move = moves[-1]
-    if move.new in {listed, planned} or not _answers(session, move.new):
+    if move.new in {inventory_endpoint, planned} or not _answers(session, move.new):
         return None
     command = move.command
     if move.installs_balancers and not move.is_vip:
@@ -124,15 +127,18 @@ def _answers(session: Session, server: str) -> bool:
 
 
 def missing_changes(session: Session) -> dict[str, MissingChange]:
-    """Return the last change of each host that the inventory lacks, and that still holds in the cluster.
+    """Return the additions and removals of hosts that journals record but the inventory lacks, by host name.
 
-    People and older releases change clusters without a record, so the record alone proves nothing.
+    A change counts only if the cluster still shows it, since people and older releases can undo it without a record.
     """
     return _missing_balancers(session) | _missing_members(session)
 
 
 def _missing_balancers(session: Session) -> dict[str, MissingChange]:
-    """Return the last change of each load balancer that the inventory lacks, unless the host shows the opposite."""
+    """Return the recorded additions and removals of load balancers that the inventory lacks, by host name.
+
+    An addition counts only if the host still serves the API, and a removal only if it does not.
+    """
     cluster = session.cluster
     hosts = cluster.hosts()
     listed = {host.name for host in cluster.loadbalancers}
@@ -140,11 +146,13 @@ def _missing_balancers(session: Session) -> dict[str, MissingChange]:
     for name, record in _last_balancer_changes(session).items():
         was_added = record.change.joins
         is_listed = name in listed
-        if is_listed == was_added:
+        inventory_has_change = is_listed == was_added
+        if inventory_has_change:
             continue
         # A host that the inventory lacks cannot be probed, and counts as serving.
         serves = name not in hosts or _answers(session, join_host_port(hosts[name].address, cluster.settings.api_port))
-        if serves == was_added:
+        change_still_holds = serves == was_added
+        if change_still_holds:
             missing[name] = record
     return missing
 
@@ -153,9 +161,10 @@ def _last_balancer_changes(session: Session) -> dict[str, MissingChange]:
     """Return the last recorded addition or removal of each load balancer, by the host's name."""
     records: dict[str, MissingChange] = {}
     for journal in _shared_journals(session):
-        # A new endpoint, and a master that joins or leaves, can change the group too; that outdates earlier records.
+        # A move of the endpoint can replace the load balancers, so it outdates all earlier records.
         if journal.summary.endpoint:
             records.clear()
+        # A host that joins or leaves the cluster can gain or lose a load balancer, which outdates its record.
         for name in _by_host(journal.run, journal.summary.inventory):
             records.pop(name, None)
         records |= _by_host(journal.run, journal.summary.balancers)
@@ -172,19 +181,24 @@ def _by_host(run: str, changes: Collection[InventoryChange]) -> dict[str, Missin
 
 
 def _missing_members(session: Session) -> dict[str, MissingChange]:
-    """Return the last change of each worker, master and etcd member that the cluster shows and the inventory lacks."""
+    """Return the recorded additions and removals of workers, masters and etcd members that the inventory lacks.
+
+    Only the last change of each host counts, and only if the running cluster still shows it.
+    """
     records: dict[str, MissingChange] = {}
     for journal in _shared_journals(session):
         records |= _by_host(journal.run, journal.summary.inventory)
-    unwritten = _not_in_inventory(session.cluster, records)
-    if not unwritten:
+    not_in_inventory = _not_in_inventory(session.cluster, records)
+    if not not_in_inventory:
         return {}
-    group_by_host = {name: record.change.group for name, record in unwritten.items()}
-    present = _present_hosts(session, group_by_host)
+    group_by_host = {name: record.change.group for name, record in not_in_inventory.items()}
+    names_in_cluster = _present_hosts(session, group_by_host)
     missing = {}
-    for name, record in unwritten.items():
-        is_present = name in present
-        if is_present == record.change.joins:
+    for name, record in not_in_inventory.items():
+        is_present = name in names_in_cluster
+        was_added = record.change.joins
+        change_still_holds = is_present == was_added
+        if change_still_holds:
             missing[name] = record
     return missing
 
@@ -197,7 +211,8 @@ def _not_in_inventory(cluster: Cluster, records: Mapping[str, MissingChange]) ->
     unwritten = {}
     for name, record in records.items():
         is_listed = name in names_by_group[record.change.group]
-        if is_listed != record.change.joins:
+        should_be_listed = record.change.joins
+        if is_listed != should_be_listed:
             unwritten[name] = record
     return unwritten
 

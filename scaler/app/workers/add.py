@@ -70,13 +70,15 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     """Return the plan that adds ``hosts``, which passed preflight, with the warnings about them and the network."""
     names = {host.name for host in hosts}
     findings = [finding for finding in examined.findings if finding.host in names]
-    warnings = [*examined.existing.warnings, *warnings_in(findings)]
+    network = examined.existing
+    warnings = [*network.warnings, *warnings_in(findings)]
     rejoins = {name: rejoin for name, rejoin in examined.rejoins.items() if name in names}
 
     joining = [host for host in hosts if examined.host_states[host.name].needs_join]
-    with_cidrs = [_with_kept_cidrs(host, rejoins.get(host.name)) for host in joining]
-    build = session.installer.workers.complete_build(session, state, with_cidrs, examined.build)
+    joining_with_cidrs = [_with_kept_cidrs(host, rejoins.get(host.name)) for host in joining]
+    build = session.installer.workers.complete_build(session, state, joining_with_cidrs, examined.build)
 
+    # A silent host is powered on, but does not answer over SSH yet.
     to_boot = examined.off | examined.silent
     if to_boot:
         # These hosts cannot be checked before the run; a step runs their preflight once they have booted.
@@ -88,7 +90,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
         state,
         hosts,
         warnings=warnings,
-        existing=examined.existing.existing_nodes,
+        existing=network.existing_nodes,
         build=build,
         to_boot=to_boot,
         rejoins=rejoins,

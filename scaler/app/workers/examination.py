@@ -78,24 +78,27 @@ def examine(
     # On an adopted cluster, report a wrong login before the slow work on the programs of the worker model.
     model = installer.usable_model()
     refused_logins = binaries.refused_logins(session.ssh, joining, model.programs) if model else []
-    if refused_logins and (not keep_going or len(refused_logins) == len(candidates)):
+    can_go_on_with_others = keep_going and len(refused_logins) != len(candidates)
+    if refused_logins and not can_go_on_with_others:
         return Examination(host_states, findings=tuple(refused_logins))
 
     with Threads(2) as pool:
-        build = pool.submit(installer.prepare_build, session, state, candidates, progress, joining=bool(joining))
-        network = pool.submit(networks.inspect, session, state, without=[host.name for host in candidates])
+        build_task = pool.submit(installer.prepare_build, session, state, candidates, progress, joining=bool(joining))
+        network_task = pool.submit(networks.inspect, session, state, without=[host.name for host in candidates])
 
         def wait_for_network() -> NetworkSnapshot:
-            # The checks read the build's programs, so wait for the build too; its error is raised later.
-            build.exception()
-            return network.result()
+            # The checks read the build's programs, so wait for the build too.
+            # exception() waits without raising the build's error; result() raises it at the end.
+            build_task.exception()
+            return network_task.result()
 
         progress("examining " + host_list(host.name for host in candidates))
         power_readings = {} if booted else power.read_all(session.cluster, joining)
         probed = _probe(session, state, candidates, power_readings, model, wait_for_network)
 
     if joining:
-        installer.check_authentication(network.result().proxy.without_tokens)
+        master_without_bootstrap_tokens = network_task.result().proxy.without_tokens
+        installer.check_authentication(master_without_bootstrap_tokens)
     if not booted:
         # The probes have shown which other hosts still have a node installed.
         still_installed = [host for host in joining if host.name in session.installed and host not in existing_nodes]
@@ -103,8 +106,8 @@ def examine(
     return Examination(
         host_states,
         findings=_collect_findings(session, joining, probed, rejoin_finder),
-        existing=network.result(),
-        build=build.result(),
+        existing=network_task.result(),
+        build=build_task.result(),
         off=probed.off,
         silent=probed.silent,
         rejoins=rejoin_finder.rejoins,
@@ -159,7 +162,7 @@ def _with_power_findings(
             message = "it is on, but SSH does not answer yet"
             findings.append(Finding(check="power", host=name, message=message, remedy=reading.next, warning=True))
         elif reading.why:
-            # A problem with the BMC is only a warning if the host answers over SSH.
+            # ``why`` says why the BMC gave no power state. That is only a warning if the host answers over SSH.
             answers = name not in unreachable
             findings.append(
                 Finding(check="power", host=name, message=reading.why, remedy=reading.next, warning=answers)
@@ -173,7 +176,7 @@ def _collect_findings(
     """Return the findings of preflight that apply, the findings about rejoins, and the installer's refusals."""
     keeping_files = {name for name, rejoin in rejoin_finder.rejoins.items() if rejoin.keeps_files}
     to_install = {host.name for host in joining} - keeping_files
-    # Any other host runs as a node already, so a kubelet's files and ports are expected there.
+    # A host that needs no installation runs as a node already, so a kubelet's files and ports are expected there.
     applicable = [
         finding
         for finding in probed.findings

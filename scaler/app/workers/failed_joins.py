@@ -68,13 +68,21 @@ class JoinRecorder:
                 self._failed.pop(name, None)
 
     def record(self, kube: Kube, outcome: Outcome) -> Outcome:
-        """Store the failures and forget those of hosts that joined; return ``outcome`` with the hosts to replace."""
+        """Store the failed joins in the ConfigMap, and delete the records of the hosts that have joined.
+
+        Returns ``outcome`` with the failed hosts that other hosts could replace, under the measure FAILED_JOINS.
+        If the ConfigMap cannot be updated, the outcome also gets a warning.
+        """
+        step_error_by_host = outcome.causes
+        not_rolled_back = outcome.left
         # An error of the API server is not the fault of a host.
-        excused = {name for name, error in outcome.causes.items() if isinstance(error, KubeError | SilentServerError)}
+        excused = {
+            name for name, error in step_error_by_host.items() if isinstance(error, KubeError | SilentServerError)
+        }
         failed = {name: record for name, record in self._failed.items() if name not in excused}
-        # Another host does not help if a whole step raised an error (``causes``).
-        # A host that was not rolled back (``left``) keeps its place in the unfinished run.
-        replaceable = [name for name in failed if name not in outcome.causes and name not in outcome.left]
+        # Another host does not help if a whole step raised an error.
+        # A host that was not rolled back keeps its place in the unfinished run.
+        replaceable = [name for name in failed if name not in step_error_by_host and name not in not_rolled_back]
         if replaceable:
             outcome = replace(outcome, measures={**outcome.measures, FAILED_JOINS: replaceable})
         joined = set(outcome.succeeded).intersection(self._plan.hosts_of("adds-node", "smoke-tests"))
