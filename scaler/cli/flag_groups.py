@@ -21,6 +21,7 @@ class Without:
     """The fields of a group that a command does not offer as options; they keep their defaults."""
 
     def __init__(self, *names: str) -> None:
+        """Store the ``names`` of the options that a command leaves out of a group."""
         self.names = names
 
 
@@ -78,7 +79,10 @@ class ExpandedCommand:
 
 
 def _group_of(parameter: Parameter) -> _Group | None:
-    """Return the group that is the type of ``parameter``; None for a single option or argument."""
+    """Return the group of options that ``parameter`` stands for; None for a single option or argument.
+
+    The type of a group is a dataclass. ``Annotated[Flags, Without("force")]`` leaves an option out of the group.
+    """
     annotation = parameter.annotation
     exclusions: list[Without] = []
     if get_origin(annotation) is Annotated:
@@ -93,7 +97,10 @@ def _group_of(parameter: Parameter) -> _Group | None:
 
 
 def _parameters_of(function: Callable[..., object]) -> dict[str, Parameter]:
-    """Return the parameters of a function or dataclass with their types; keyword-only, so that any order is valid."""
+    """Return the parameters of a function or dataclass by name, with their type hints resolved.
+
+    All parameters become keyword-only, so that a signature can list them in any order.
+    """
     types = get_type_hints(function, include_extras=True)
     return {
         name: parameter.replace(kind=Parameter.KEYWORD_ONLY, annotation=types[name])

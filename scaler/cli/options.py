@@ -198,7 +198,8 @@ class NewHostFlags:
         from scaler.gateways.inventory.hosts import validate
         from scaler.model.names import canonical, is_address
 
-        if not self.name and not any(is_address(host) for host in hosts):
+        has_address = any(is_address(host) for host in hosts)
+        if not self.name and not has_address:
             if self.node_ip:
                 raise InputError(
                     "--node-ip goes with --name", hint="for a host of the inventory, set its node_ip there"
@@ -214,7 +215,8 @@ class NewHostFlags:
         connection = self._connection_to(address)
         fields = {"name": canonical(self.name), "connection": connection, "node_ip": self.node_ip or None}
         names_in_errors = {"address": "HOST", "node_ip": "--node-ip"}
-        return validate("the command line", fields, names_in_errors)
+        source_in_errors = "the command line"
+        return validate(source_in_errors, fields, names_in_errors)
 
     def _connection_to(self, address: str) -> dict[str, object]:
         """Return the fields of the SSH connection that the options set; the inventory supplies the other fields."""
@@ -232,7 +234,10 @@ class NewHostFlags:
 
 
 def seconds_of(least: int) -> Callable[[str], float]:
-    """Return the parser of an option that takes a duration, or any number of seconds."""
+    """Return a parser that converts a duration like 5m, or a plain number, to seconds.
+
+    The parser raises BadParameter for any other text, and for fewer than ``least`` seconds.
+    """
 
     def parse(text: str) -> float:
         from scaler.model import durations

@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 
 # The key in Context.meta for the words after the command's name.
 WORDS = "scaler.words"
-_ERROR = "scaler.error"
+_DEFERRED_ERROR_KEY = "scaler.error"
 _ABSOLUTE = {"--size", "--min", "--max", "--at-least", "--at-most"}
 # Options that say which machines change, or how many.
-_TARGETS = {*_ABSOLUTE, "--pool", "--to", "--workers", "--count", "--expect"}
+_OPTIONS_THAT_SELECT_MACHINES = {*_ABSOLUTE, "--pool", "--to", "--workers", "--count", "--expect"}
 _HOST_LISTS = {"HOST...", "[HOST]...", "HOST,...", "NODE...", "[NODE]..."}
 _SEVERAL_HOSTS = re.compile(r"[\s,\ufeff]|\[\w+:\w+(:\d+)?\]|^[\d.]+-[\d.]+$")
 
@@ -41,16 +41,19 @@ def expand_hosts(ctx: Context) -> None:
         try:
             ctx.params[param.name] = host_lists.split(words)
         except InputError as e:
-            ctx.meta[_ERROR] = e
+            ctx.meta[_DEFERRED_ERROR_KEY] = e
         # Some commands would take an empty list for all hosts.
         if not ctx.params[param.name]:
-            ctx.meta[_ERROR] = _empty_value_error(param.name.upper())
+            ctx.meta[_DEFERRED_ERROR_KEY] = _empty_value_error(param.name.upper())
 
 
 def check(ctx: Context) -> Iterator[str]:
-    """Yield a warning for each value that a later one overrides; raises InputError for an ambiguous value."""
-    if _ERROR in ctx.meta:
-        raise ctx.meta[_ERROR]
+    """Check the typed command line, and yield a warning for each option that is repeated with another value.
+
+    Raises InputError for an empty or ambiguous value, and for a list of hosts that ``expand_hosts`` could not split.
+    """
+    if _DEFERRED_ERROR_KEY in ctx.meta:
+        raise ctx.meta[_DEFERRED_ERROR_KEY]
     options = [param for param in ctx.command.params if isinstance(param, TyperOption) and not param.is_flag]
     typed_words = _parse_with_repeats(ctx, options)
     _refuse_empty_arguments(ctx, typed_words)
@@ -58,12 +61,16 @@ def check(ctx: Context) -> Iterator[str]:
         if option.name in typed_words and not option.multiple:
             flag = option.opts[0]
             words = typed_words[option.name]
-            _check_value(flag, words[-1], ctx.params.get(option.name))
+            parsed_value = ctx.params.get(option.name)
+            _check_value(flag, word=words[-1], value=parsed_value)
             yield from _check_repeats(flag, words)
 
 
 def _parse_with_repeats(ctx: Context, options: Sequence[TyperOption]) -> dict[str, Any]:
-    """Parse the command line again; return its words by parameter, with all values of each of the ``options``."""
+    """Parse the command line again, and return the typed words by parameter name.
+
+    Normally a repeated option keeps only its last value. Here each of ``options`` gets the list of all its values.
+    """
     parser = ctx.command.make_parser(ctx)
     for option in options:
         parser.add_option(option, option.opts, option.name, action="append")
@@ -83,13 +90,16 @@ def _refuse_empty_arguments(ctx: Context, typed_words: Mapping[str, object]) -> 
 
 
 def _check_repeats(option: str, words: Sequence[str]) -> Iterator[str]:
-    """Yield a warning if ``option`` has different values; raises InputError if it decides which machines change."""
+    """Yield a warning if ``option`` was typed several times with different values, the ``words``.
+
+    Raises InputError instead for an option that selects the machines to change.
+    """
     last = words[-1]
     overridden = [word for word in words if word != last]
     if not overridden:
         return
     message = f"{option} is given more than once: {', '.join(overridden)} and {last}"
-    if option in _TARGETS:
+    if option in _OPTIONS_THAT_SELECT_MACHINES:
         raise InputError(message, hint=f"give {option} once; run one command for each value")
     yield f"{message}; only {last} is used"
 

@@ -23,12 +23,14 @@ class _Unused(NamedTuple):
         """Return whether this rule holds for ``command`` with the options on its command line."""
         if self.commands and command not in self.commands:
             return False
-        if self.when and self.when not in given_options:
+        required_option = self.when
+        if required_option and required_option not in given_options:
             return False
-        return self.unless not in given_options
+        exempting_option = self.unless
+        return exempting_option not in given_options
 
 
-_ON_OWN_HOSTS = (
+_SELF_MANAGED_RULES = (
     _Unused("--count", ("add-node",), "a self-managed cluster gets only the hosts that you name"),
     _Unused("--rollback", ("add-node",), "it is for the pools of managed clusters"),
     _Unused("--autoscaler", ("add-node", "remove-node"), "it is for the pools of managed clusters"),
@@ -46,7 +48,7 @@ _ON_OWN_HOSTS = (
         when="--refresh",
     ),
 )
-_IN_CLOUDS = (
+_MANAGED_RULES = (
     _Unused("--commit", (), "scaler does not change the inventory of a managed cluster"),
     _Unused("--no-inherit", (), "the nodes of a managed cluster get the labels and taints of their pool"),
     _Unused("--prepare", (), "the cloud sets up the machines of a managed cluster"),
@@ -73,16 +75,16 @@ _IN_CLOUDS = (
 def warnings(command: str, context: Context) -> list[str]:
     """Return a warning for each option on the command line that has no effect."""
     given_options = list(_options_on_command_line(context))
-    if_self_managed = list(_warnings_of(_ON_OWN_HOSTS, command, given_options))
-    if_managed = list(_warnings_of(_IN_CLOUDS, command, given_options))
+    self_managed_warnings = list(_warnings_of(_SELF_MANAGED_RULES, command, given_options))
+    managed_warnings = list(_warnings_of(_MANAGED_RULES, command, given_options))
     # The inventory is read only if the kind of cluster matters.
-    if not if_self_managed and not if_managed:
+    if not self_managed_warnings and not managed_warnings:
         return []
     from scaler.app.inventories import read_managed
 
     if "cluster" in context.params and read_managed(context.params["cluster"]):
-        return if_managed
-    return if_self_managed
+        return managed_warnings
+    return self_managed_warnings
 
 
 def _options_on_command_line(context: Context) -> Iterator[str]:

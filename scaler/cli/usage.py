@@ -67,7 +67,11 @@ class ScalerCommand(TyperCommand):
         _write_epilog(self, formatter)
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
-        """Parse ``args``; for an option of another tool, suggest the one that does the same here."""
+        """Parse ``args``, and improve two kinds of usage error.
+
+        A bad value of an option with a range gets a message that names the range. An unknown option that other
+        tools have gets scaler's synonym as a suggestion.
+        """
         # The words are checked later, for repeated and empty values.
         ctx.meta[WORDS] = tuple(args)
         try:
@@ -78,7 +82,8 @@ class ScalerCommand(TyperCommand):
             raise
         except typer.TyperException as e:
             # The error for an unknown option has its name, and the possibilities to suggest.
-            synonym = _SYNONYMS.get(getattr(e, "option_name", ""))
+            unknown_option = getattr(e, "option_name", "")
+            synonym = _SYNONYMS.get(unknown_option)
             has_synonym = any(synonym in param.opts for param in self.params)
             if has_synonym and hasattr(e, "possibilities"):
                 e.possibilities = [synonym]

@@ -191,6 +191,10 @@ class AnyPlan(AliasedValue):
         """Return the entry of the plan's change in the catalog."""
         return find_change(self.change, of_pools=self.of_pools)
 
+    def has_step(self, *tags: Tag) -> bool:
+        """Return whether the plan has a step with one of ``tags``."""
+        return bool(self.batches(*tags))
+
     def batches(self, *tags: Tag) -> list[tuple[str, ...]]:
         """Return the hosts of each step that has one of ``tags``, in the plan's order."""
         return [spec.hosts for spec in self.steps if spec.has(*tags)]

@@ -35,7 +35,8 @@ class _Console(Console):
     """A console that wraps text itself: rich either breaks commands, or leaves it to the terminal to break words."""
 
     def print(self, *objects: Any, **options: Any) -> None:  # noqa: ANN401 - inherited
-        """Print ``objects``; wrap them first if the console has a width, and rich does not wrap (``soft_wrap``)."""
+        """Print ``objects``, wrapped to the width of the console if that width is limited."""
+        # With soft_wrap, rich does not wrap lines, so this class wraps them.
         if self.soft_wrap and self.width < _UNLIMITED:
             objects = tuple(map(self._wrapped, objects))
         super().print(*objects, **options)
@@ -93,7 +94,7 @@ def err() -> Console:
 
 
 def paragraph(console: Console, words: str, style: str = "") -> None:
-    """Print text that can have a command for the user, with the user's cluster."""
+    """Print ``words``, after adding the user's cluster to each scaler command that they suggest."""
     console.print(hints.for_cluster(words), style=style)
 
 

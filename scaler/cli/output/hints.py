@@ -29,28 +29,34 @@ _END_OF_WORD = r"(?![\w-])"
 _WORD = r"""(?:'[^'\n]*'|"[^"\n]*"|[^\s;(),.:'"]|[,.:](?=\S)|(?<= )\.)+"""
 
 # The commands that are running: one, or none. Threads print hints too, so this is no context variable.
-_running: list[Context] = []
+_command_contexts: list[Context] = []
 
 
 @contextmanager
 def complete_for(context: Context) -> Iterator[None]:
-    """Complete hints for the cluster of the command in ``context``."""
-    _running.append(context)
+    """Record ``context`` as the running command during the block, so that hints can name its cluster."""
+    _command_contexts.append(context)
     try:
         yield
     finally:
-        _running.pop()
+        _command_contexts.pop()
 
 
 def commands(text: str) -> Iterator[re.Match[str]]:
-    """Yield the commands in ``text``: those of scaler, and of the other programs that hints suggest."""
+    """Return a match for each shell command that ``text`` suggests, with its arguments.
+
+    A command begins with "scaler" and a subcommand, with another known program, or with the variable for etcdctl.
+    """
     beginnings = []
-    if _running:
-        root = _running[-1].find_root().command
-        beginnings = [f"scaler {name}" for name in getattr(root, "commands", ())]
+    if _command_contexts:
+        root = _command_contexts[-1].find_root().command
+        subcommands = getattr(root, "commands", ())
+        beginnings = [f"scaler {name}" for name in subcommands]
     beginnings += [*_OTHER_PROGRAMS, "ETCDCTL_API=3"]
     any_beginning = "|".join(beginnings)
-    return re.finditer(f"{_START_OF_WORD}(?:{any_beginning}){_END_OF_WORD}(?: {_WORD})*", text)
+    program_pattern = f"{_START_OF_WORD}(?:{any_beginning}){_END_OF_WORD}"
+    arguments_pattern = f"(?: {_WORD})*"
+    return re.finditer(program_pattern + arguments_pattern, text)
 
 
 def for_cluster(text: str) -> str:
@@ -99,14 +105,15 @@ def in_data(value: Any, *, key: str = "") -> Any:  # noqa: ANN401 - any JSON val
 
 def _given_options() -> dict[str, Any]:
     """Return the options and arguments of the running command, by name."""
-    return _running[-1].params if _running else {}
+    return _command_contexts[-1].params if _command_contexts else {}
 
 
 def _given_cluster() -> str:
     """Return the cluster of the running command as the user named it; empty if it has none."""
     options = _given_options()
     # Only adopt has --refresh. It names its cluster by --directory or --name.
-    if "refresh" not in options:
+    is_adopt = "refresh" in options
+    if not is_adopt:
         return options.get("cluster") or ""
     if options["directory"]:
         return str(Path(options["directory"]).absolute())
@@ -147,8 +154,8 @@ def _missing_cluster_options(words: list[str], cluster: str) -> list[str]:
         return _adopt_options(cluster) if needs_name else []
     # The first word can be sudo.
     is_scaler = "scaler" in words[:2]
-    names_cluster = "--cluster" in options or "-c" in options
-    if is_scaler and not names_cluster and _accepts_cluster(words):
+    has_cluster_option = "--cluster" in options or "-c" in options
+    if is_scaler and not has_cluster_option and _accepts_cluster(words):
         return ["--cluster", cluster]
     return []
 
@@ -163,7 +170,7 @@ def _adopt_options(cluster: str) -> list[str]:
 
 def _accepts_cluster(words: list[str]) -> bool:
     """Return whether the command that ``words`` call has the option --cluster."""
-    command = _running[-1].find_root().command
+    command = _command_contexts[-1].find_root().command
     after_scaler = words[words.index("scaler") + 1 :]
     # Descend through groups, like "job", to the command.
     for word in after_scaler:

@@ -23,15 +23,20 @@ if TYPE_CHECKING:
 
 
 def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[str, Any]:
-    """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
+    """Return the JSON result of a change; ``outcome`` is None if no run was needed or requested.
+
+    ``refused`` has the reason for each host that was left out before the run.
+    """
     succeeded = outcome.succeeded if outcome else ()
     failed = outcome.failed if outcome else {}
     seconds = outcome.seconds if outcome else {}
+    removed = [name for name in succeeded if plan.removes_all(name)]
+    not_removed = [name for name in succeeded if name not in removed]
     result = {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,
-        "added": [name for name in succeeded if plan.adds_to and not plan.removes_all(name)],
-        "removed": [name for name in succeeded if plan.removes_all(name)],
+        "added": not_removed if plan.adds_to else [],
+        "removed": removed,
         "present": list(plan.present),
         "failed": {**refused, **failed},
         "left": outcome.left if outcome else {},
@@ -43,9 +48,10 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "repaired": [name for name in succeeded if name in plan.present],
     }
     if plan.result:
-        # A key such as "rebooted".
+        # Some commands also list the hosts under their new state, such as "rebooted".
         result[plan.result] = list(succeeded)
-    return result | view_of(plan).result_data(outcome)
+    command_specific_data = view_of(plan).result_data(outcome)
+    return result | command_specific_data
 
 
 def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | None:
@@ -55,15 +61,17 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
         return None
     succeeded = len(outcome.succeeded) if outcome else 0
     skipped = len(outcome.waiting) if outcome else 0
-    summary = f"{succeeded} of {succeeded + len(failed) + skipped} hosts succeeded\n"
+    total = succeeded + len(failed) + skipped
+    summary = f"{succeeded} of {total} hosts succeeded\n"
     reasons = _failure_reasons(failed, outcome)
-    # A journal does not have the hosts that were refused.
+    # Suggest "runs show" only if it has every failure: the journal of a run lacks the refused hosts.
     if outcome and not refused:
         details = by_host(reasons, f"for each host: scaler runs show {outcome.run}")
     else:
         details = by_host(reasons)
     hint = "fix the cause, then run the same command again: it finishes what is missing"
     if outcome and outcome.left:
+        # The run has left some hosts partly changed.
         hint += f"; {abandon_hint(outcome.run)}"
     error_class = PartialError if succeeded else StepError
     return error_class(summary + details, hint=hint)
@@ -111,14 +119,16 @@ def _show_measures(measures: Mapping[str, Any], *, verbose: bool) -> None:
     for note in _notes(measures):
         paragraph(out(), f"note: {note}")
     if "sets" in measures:
-        _show_membership(MembershipTable.model_validate(measures["sets"]))
+        membership = MembershipTable.model_validate(measures["sets"])
+        _show_membership(membership)
     if leftovers := measures.get("left_on_hosts"):
         notes = [(name, f"note: {name} keeps {'; '.join(items)}") for name, items in leftovers.items()]
-        paragraph(out(), shown(by_host(notes), verbose=verbose))
+        grouped_notes = by_host(notes)
+        paragraph(out(), shown(grouped_notes, verbose=verbose))
 
 
 def _notes(measures: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the Nodes that a run has repaired, and the copies of etcd's data that it has kept."""
+    """Yield a note for each Node that a run has repaired, and for each copy of etcd's data that it has kept."""
     for name, repairs in sorted(measures.get("node_repairs", {}).items()):
         yield f"{name}: {'; '.join(repairs)}"
     for name, paths in sorted(measures.get("old_data", {}).items()):
@@ -128,7 +138,7 @@ def _notes(measures: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _show_membership(table: MembershipTable) -> None:
-    """Print control-plane membership; in a healthy cluster, all rows of the same kind are equal."""
+    """Print a table with a row for each list of control-plane members, and a tick for each host in that list."""
     grid = RichTable("membership", *table.hosts, box=SIMPLE, pad_edge=False)
     for row in table.rows:
         marks = ["✓" if host in row.hosts else "" for host in table.hosts]

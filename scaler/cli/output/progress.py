@@ -51,12 +51,12 @@ class ProgressPrinter:
     def __init__(self, report: Report) -> None:
         self._report = report
         self._spinner: Status | None = None
-        self._label: _Elapsed
-        self._began: datetime | None = None
-        self._summarizes = False
-        self._failures: list[Event] = []
-        self._undone: list[str] = []
-        self._rolling_back: set[str] = set()
+        self._spinner_label: _Elapsed
+        self._step_started_at: datetime | None = None
+        self._summarizes_hosts = False
+        self._unprinted_failures: list[Event] = []
+        self._unprinted_undone_hosts: list[str] = []
+        self._hosts_in_rollback: set[str] = set()
 
     def on_event(self, event: Event) -> None:
         """Print one event."""
@@ -69,13 +69,13 @@ class ProgressPrinter:
     def _print(self, event: Event) -> None:
         """Print one event for people."""
         if event.kind == "run-started":
-            self._summarizes = len(event.hosts) > FEW and not self._report.verbose
+            self._summarizes_hosts = len(event.hosts) > FEW and not self._report.verbose
         elif event.kind == "step-intent":
-            self._began = event.at
+            self._step_started_at = event.at
             self._start_spinner(self._step_with_hosts(event))
         elif event.kind == "undo-intent":
             self._print_undo(event)
-        elif event.kind == "step-progress" and self._spinner is not None and not self._rolling_back:
+        elif event.kind == "step-progress" and self._spinner is not None and not self._hosts_in_rollback:
             self._update_spinner(event)
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
@@ -87,23 +87,23 @@ class ProgressPrinter:
     def _update_spinner(self, event: Event) -> None:
         """Show the progress of a step beside the spinner; without the step's title if the line would be cut off."""
         if not event.message:
-            self._label.text = self._step_with_hosts(event)
+            self._spinner_label.text = self._step_with_hosts(event)
             return
         with_title = f"{steps.find(event.step).title}: {event.message}"
         fits = len(with_title) + _SPINNER_COLUMNS <= self._report.err.width
-        self._label.text = with_title if fits else event.message
+        self._spinner_label.text = with_title if fits else event.message
 
     def _print_undo(self, event: Event) -> None:
         """Show that a step is being undone; a summary shows only the start of each host's rollback."""
-        if not self._summarizes:
+        if not self._summarizes_hosts:
             self._start_spinner(f"rolling back: {self._step_with_hosts(event)}")
-        elif not self._rolling_back.issuperset(event.hosts):
+        elif not self._hosts_in_rollback.issuperset(event.hosts):
             self._print_rollback_start(event.hosts)
 
     def _print_rollback_start(self, hosts: Sequence[str]) -> None:
         """Show that ``hosts`` are rolled back next; without a terminal, print one line for many hosts."""
-        done_count = len(self._rolling_back)
-        self._rolling_back.update(hosts)
+        done_count = len(self._hosts_in_rollback)
+        self._hosts_in_rollback.update(hosts)
         text = f"rolling back {self._names(hosts)}"
         if done_count:
             text += f" ({done_count} done)"
@@ -114,35 +114,41 @@ class ProgressPrinter:
             self._start_spinner(text)
 
     def _print_outcome(self, event: Event) -> None:
-        """Print how a host or a step ended; a summary collects the hosts until the step or the run ends."""
+        """Print that a host has failed or was rolled back, or that a step is done.
+
+        When a run with many hosts is summarized, the results of the hosts are held back until the step or the run
+        ends.
+        """
         if event.kind in {"host-failed", "host-left"}:
-            self._failures.append(event)
+            self._unprinted_failures.append(event)
         elif event.kind == "host-undone":
-            self._undone += event.hosts
+            self._unprinted_undone_hosts += event.hosts
         has_ended = event.kind in {"step-done", "run-ended"}
-        if has_ended or not self._summarizes:
+        if has_ended or not self._summarizes_hosts:
             self._print_results()
         if has_ended:
             self._stop_spinner()
-            self._rolling_back.clear()
+            self._hosts_in_rollback.clear()
         if event.kind == "step-done" and event.hosts:
             self._print_step_done(event)
 
     def _print_step_done(self, event: Event) -> None:
         """Print a finished step with its hosts and its duration."""
-        seconds = (event.at - self._began).total_seconds() if self._began else 0.0
+        seconds = (event.at - self._step_started_at).total_seconds() if self._step_started_at else 0.0
         result = event.message or steps.find(event.step).title
         self._report.err.print(f"✓ {result}: {self._names(event.hosts)} ({seconds:.1f} s)")
 
     def _print_results(self) -> None:
         """Print the hosts that have failed or were rolled back since the last call."""
-        if self._failures:
+        if self._unprinted_failures:
             self._stop_spinner()
-            paragraph(self._report.err, _describe_failures(self._failures), "red")
-        if self._undone:
-            self._report.err.print(f"↩ {self._names(self._undone)}: this run's changes were rolled back")
-        self._failures = []
-        self._undone = []
+            paragraph(self._report.err, _describe_failures(self._unprinted_failures), "red")
+        if self._unprinted_undone_hosts:
+            self._report.err.print(
+                f"↩ {self._names(self._unprinted_undone_hosts)}: this run's changes were rolled back"
+            )
+        self._unprinted_failures = []
+        self._unprinted_undone_hosts = []
 
     def _step_with_hosts(self, event: Event) -> str:
         """Return a text like "Drain nodes (n1, n2)"."""
@@ -156,8 +162,8 @@ class ProgressPrinter:
         """Show ``text`` beside a new spinner; without a terminal, print it as a line."""
         self._stop_spinner()
         if self._report.err.is_terminal:
-            self._label = _Elapsed(text, self._report.err.get_time)
-            self._spinner = self._report.err.status(self._label)
+            self._spinner_label = _Elapsed(text, self._report.err.get_time)
+            self._spinner = self._report.err.status(self._spinner_label)
             self._spinner.start()
         else:
             self._report.err.print(f"… {text}")

@@ -26,11 +26,11 @@ def first_end(cluster: Cluster, outcome: Outcome | None) -> datetime | None:
         return None
     if _has_renewal_job(cluster):
         return None
-    new_nodes_end = datetime.fromtimestamp(outcome.measures[CERTIFICATES_END], UTC)
+    new_nodes_expiry = datetime.fromtimestamp(outcome.measures[CERTIFICATES_END], UTC)
     admin_pem = kubeconfig.client_certificate(cluster.settings.admin_kubeconfig)
-    admin_ends = [certificate.not_valid_after_utc for certificate in bundles.certificates(admin_pem)]
-    old_worker_ends = [entry.ends for entry in last_seen.read(cluster) if entry.host not in outcome.succeeded]
-    return min([new_nodes_end, *admin_ends, *old_worker_ends])
+    admin_expiries = [certificate.not_valid_after_utc for certificate in bundles.certificates(admin_pem)]
+    old_worker_expiries = [entry.ends for entry in last_seen.read(cluster) if entry.host not in outcome.succeeded]
+    return min([new_nodes_expiry, *admin_expiries, *old_worker_expiries])
 
 
 def _has_renewal_job(cluster: Cluster) -> bool:

@@ -77,7 +77,10 @@ class Report:
         return self._console
 
     def say(self, message: str) -> None:
-        """Report the progress; people see a ``Detail`` only with --verbose, and --output json has no progress."""
+        """Print a progress message; with --output json, print nothing.
+
+        In text output, a ``Gauge`` overwrites the current line, and a ``Detail`` is printed only with --verbose.
+        """
         from scaler.model.base import Detail, Gauge
 
         if self.output is Output.jsonl:
@@ -107,9 +110,9 @@ class Report:
             sys.stdout.write(json.dumps(value) + "\n")
             sys.stdout.flush()
         except BrokenPipeError:
-            self._discard()
+            self._discard_further_output()
 
-    def _discard(self) -> None:
+    def _discard_further_output(self) -> None:
         """Discard the rest of the output: the reader has closed the pipe, as head does, which does not end a run."""
         self.pipe_closed = True
         null = os.open(os.devnull, os.O_WRONLY)
@@ -117,9 +120,10 @@ class Report:
         os.close(null)
 
     def result(self, data: dict[str, Any], show: Callable[[], None], error: ScalerError | None = None) -> None:
-        """Print the result: ``data`` for programs, ``show`` for people.
+        """Print the result: call ``show`` for text output, or print ``data`` as JSON.
 
-        An ``error`` ends the command with its exit code.
+        An ``error`` ends the command with its exit code. A failure of --commit does so too, but is only a warning if
+        there is also an ``error``.
         """
         if error and self.commit_error:
             self.warn(self.commit_error.with_hint)
@@ -147,7 +151,7 @@ class Report:
             sys.stdout.flush()
         except (BrokenPipeError, SystemExit):
             # rich ends the program when the pipe is closed.
-            self._discard()
+            self._discard_further_output()
         if error is not None:
             self._print_error(error)
 
@@ -197,7 +201,10 @@ class Report:
             typer.secho(f"later: {name}: {hints.for_cluster(advice)}", fg="yellow")
 
     def _installer_advice(self) -> dict[str, str]:
-        """Return the advice about the installer that built the cluster, by its name; none for a mere plan."""
+        """Return {installer name: advice} for the installer that built the cluster.
+
+        The result is empty if there is no advice, or if the change was only planned.
+        """
         update = self.installer
         if update is None or update.state == "planned":
             return {}
@@ -233,6 +240,7 @@ def reporting(command: str, output: Output, *, verbose: bool = False, reports_co
         report.fail(AbortedError("aborted: no answer"))
     except Exception as e:  # noqa: BLE001 - a program that reads JSON must not be left without an answer
         if isinstance(e, OSError) and e.filename and e.errno in _NOT_WRITABLE:
+            # fail() ends the command, so this error gets no traceback.
             report.fail(ScalerError(f"{e.filename}: {e.strerror}", hint="check its permissions and the free space"))
         traceback.print_exc()
         report.fail(ScalerError(f"internal error: {type(e).__name__}: {e}", hint="please report it with the above"))

@@ -16,16 +16,20 @@ def only_if(condition: object, *steps: str) -> tuple[str, ...]:
 
 
 def together(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
-    """Return ``steps``, each for all the hosts called ``names`` at once; none if there are no hosts."""
+    """Return a StepSpec for each of ``steps``, which runs on all the hosts ``names`` at once.
+
+    Without hosts, the result is empty.
+    """
     if not names:
         return ()
     return tuple(StepSpec(step=step, hosts=tuple(names)) for step in steps)
 
 
 def member_by_member(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
-    """Return ``steps`` that change etcd's members, for one host after the other.
+    """Return all ``steps`` for the first host, then for the next host, and so on; they change etcd's members.
 
-    Between two changes etcd has to be stable, and a snapshot is taken; the recipe does both before the first.
+    Between two hosts, the plan waits until etcd is stable and takes a snapshot. The caller plans that wait and that
+    snapshot for the first host.
     """
     specs: list[StepSpec] = []
     for index, name in enumerate(names):

@@ -64,7 +64,11 @@ class _Targets(NamedTuple):
 def _runbook(
     targets: _Targets, build: MasterBuild, rejoins: Mapping[str, Rejoin], *, own_etcd: bool, network: bool
 ) -> tuple[StepSpec, ...]:
-    """Return the steps that add masters; with ``own_etcd``, each master also gets an etcd member."""
+    """Return the steps that add masters; with ``own_etcd``, each master also gets an etcd member.
+
+    ``targets.masters`` are all hosts to add; ``targets.new`` omits those that an earlier run has already promoted.
+    ``network`` adds the step of the CNI to the join of the nodes.
+    """
     # The installer decides whether a master joins as a node before its etcd member, or after its control plane.
     early_join = _node_steps(targets, build.early_node, rejoins, network=network)
     late_join = _node_steps(targets, build.late_node, rejoins, network=network)
@@ -107,7 +111,10 @@ def _runbook(
 def _node_steps(
     targets: _Targets, build: NodeBuild | None, rejoins: Mapping[str, Rejoin], *, network: bool
 ) -> tuple[StepSpec, ...]:
-    """Return the steps by which the masters become nodes; none without a ``build`` for their nodes."""
+    """Return the steps by which the new masters join as nodes; no steps if ``build`` is None.
+
+    ``rejoins`` are the hosts that still have a node installed, and ``network`` adds the step of the CNI.
+    """
     if build is None:
         return ()
     return add_node.join_steps(
@@ -131,7 +138,8 @@ def master_state(host: Host, cluster: Cluster, voters: Collection[str], backends
     """
     if any(host.name == master.name for master in cluster.masters):
         return MasterState.PRESENT
-    if host.name in voters or (host.name in backends and not cluster.own_etcd):
+    serves_with_external_etcd = host.name in backends and not cluster.own_etcd
+    if host.name in voters or serves_with_external_etcd:
         return MasterState.SERVING
     if host.name in backends:
         raise PreflightError(
@@ -150,7 +158,8 @@ def has_worker_node(host: Host, cluster: Cluster, state: ClusterState) -> bool:
     # A Node that is still in its first join has run no workloads.
     is_joining = add_node.RUN_ANNOTATION in node.metadata.annotations
     is_rejoining = BEFORE_ANNOTATION in node.metadata.annotations
-    return is_rejoining or not is_joining
+    is_in_first_join = is_joining and not is_rejoining
+    return not is_in_first_join
 
 
 def plan(  # noqa: PLR0913 - all but four are named
@@ -167,20 +176,28 @@ def plan(  # noqa: PLR0913 - all but four are named
     addresses: Collection[str] = (),
     rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS,
 ) -> Plan:
-    """Return the plan that makes ``hosts`` masters; empty if all of them are masters already."""
-    changing = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
+    """Return the plan that makes ``hosts`` masters; empty if all of them are masters already.
+
+    ``voters`` are the names of etcd's voting members. ``existing`` has the settings that new nodes take from the
+    existing nodes, ``build`` says how a master is installed, and ``rejoins`` are the hosts that still have a node
+    installed.
+    """
+    hosts_to_add = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
     present = [host.name for host in hosts if host_states[host.name] is MasterState.PRESENT]
     risks: list[str] = []
-    if changing:
+    if hosts_to_add:
         if cluster.own_etcd:
-            risks += quorum_warnings([host.name for host in changing], voters, allow_even=allow_even)
-        risks += single_point_warnings(cluster, addresses, changing) or _vip_warnings(cluster, changing)
-    targets = _find_targets(cluster, state, changing, host_states, rejoins)
+            risks += quorum_warnings([host.name for host in hosts_to_add], voters, allow_even=allow_even)
+        endpoint_warnings = single_point_warnings(cluster, addresses, hosts_to_add)
+        if not endpoint_warnings:
+            endpoint_warnings = _vip_warnings(cluster, hosts_to_add)
+        risks += endpoint_warnings
+    targets = _find_targets(cluster, state, hosts_to_add, host_states, rejoins)
     steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, network=existing.needs_join_step)
     return Plan(
         change="add-master",
         cluster=cluster.name,
-        hosts=tuple(changing),
+        hosts=tuple(hosts_to_add),
         steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(present),
         warnings=(*warnings, *risks),
@@ -251,9 +268,10 @@ def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
 
 
 def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[str]:
-    """Return a warning for each moment of the change at which the cluster tolerates no failure.
+    """Return the warnings about etcd's quorum while the hosts ``new`` join the ``voters`` one by one.
 
-    Raises GuardError if etcd would end with an even number of voting members, without ``allow_even``.
+    Each moment at which etcd tolerates no failure gets a warning. An even final number of voting members gets a
+    warning with ``allow_even``, and raises GuardError without it.
     """
     joining = [name for name in new if name not in voters]
     if not joining:

@@ -57,8 +57,8 @@ def join_steps(
 ) -> tuple[StepSpec, ...]:
     """Return the steps by which the hosts ``names`` become nodes; ``network`` adds the step of the CNI.
 
-    ``verified`` are the hosts of the smoke tests, if other nodes get them too. The hosts in ``to_boot`` were not read,
-    and may still have the pod network of an earlier Node.
+    The smoke tests run on the hosts ``verified``, by default on ``names``. The hosts in ``to_boot`` could not be
+    inspected and may still have the pod network of an earlier Node, so their pod network is reset.
     """
     # A host that rejoins still has a node installed. If it keeps its files, its kubelet is only restarted.
     rejoining = [name for name in names if name in rejoins]
@@ -103,15 +103,16 @@ class NodeState(Enum):
 def node_state(host: Host, cluster: Cluster, state: ClusterState) -> NodeState:
     """Return the state of ``host``; raises PreflightError if the inventory and the cluster contradict each other."""
     node = state.node(host.name)
-    listed = any(host.name == worker.name for worker in cluster.workers)
+    is_in_inventory = any(host.name == worker.name for worker in cluster.workers)
     if node is None:
         return NodeState.NEW
     if node.metadata.deleted:
         hint = describe_finalizers(node) or "wait until it is deleted"
         raise PreflightError(f"{host.name}: its Node is being deleted", hint=hint)
     if RUN_ANNOTATION in node.metadata.annotations:
+        # An earlier run began to join this Node, and did not finish.
         return NodeState.UNFINISHED
-    if listed:
+    if is_in_inventory:
         _must_be_same_and_ready(host, node)
         return NodeState.PRESENT
     if not node.ready:
@@ -151,15 +152,16 @@ def plan(
 
     The hosts in ``to_boot`` do not answer yet, so preflight is a step of the plan.
     """
-    by_name = {host.name: host for host in hosts}
-    host_states = {name: node_state(host, cluster, state) for name, host in by_name.items()}
+    hosts_by_name = {host.name: host for host in hosts}
+    host_states = {name: node_state(host, cluster, state) for name, host in hosts_by_name.items()}
+    # A host that rejoins needs the steps of a join, whatever the state of its Node.
     for name in rejoins:
         host_states[name] = NodeState.UNFINISHED
-    present = [name for name in by_name if host_states[name] is NodeState.PRESENT]
-    changing = [name for name in by_name if name not in present]
-    joining = [name for name in changing if host_states[name].needs_join]
-    # A node that only the inventory lacks does not join: it is tested, and written into the inventory.
-    unlisted = [by_name[name] for name in changing if host_states[name] is NodeState.UNLISTED]
+    present = [name for name in hosts_by_name if host_states[name] is NodeState.PRESENT]
+    names_to_add = [name for name in hosts_by_name if name not in present]
+    joining = [name for name in names_to_add if host_states[name].needs_join]
+    # An unlisted node is in the cluster but not in the inventory. It is only tested and written into the inventory.
+    unlisted = [hosts_by_name[name] for name in names_to_add if host_states[name] is NodeState.UNLISTED]
     booting = [name for name in joining if name in to_boot]
     _must_have_free_cidrs(cluster, state, joining)
 
@@ -168,14 +170,14 @@ def plan(
         steps += together(booting, "hosts_powered_on")
         steps += together(joining, "preflight_passed")
     steps += join_steps(
-        joining, build, rejoins=rejoins, network=existing.needs_join_step, verified=changing, to_boot=to_boot
+        joining, build, rejoins=rejoins, network=existing.needs_join_step, verified=names_to_add, to_boot=to_boot
     )
-    steps += together(changing, "inventory_written")
+    steps += together(names_to_add, "inventory_written")
 
     return Plan(
         change="add-node",
         cluster=cluster.name,
-        hosts=tuple(by_name[name] for name in changing),
+        hosts=tuple(hosts_by_name[name] for name in names_to_add),
         steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(present),
         warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, unlisted)),
@@ -205,7 +207,7 @@ def _must_have_free_cidrs(cluster: Cluster, state: ClusterState, joining: Sequen
     for network, mask in cluster.settings.node_masks.items():
         same_family = [cidr for cidr in allocated if _is_ipv6(cidr) == _is_ipv6(network)]
         if same_family:
-            pod_cidrs.must_hold(network, mask, same_family, len(without_cidr))
+            pod_cidrs.must_hold(network, mask, used=same_family, wanted=len(without_cidr))
 
 
 def _is_ipv6(cidr: str) -> bool:
@@ -221,6 +223,9 @@ def _missing_marks(cluster: Cluster, state: ClusterState, unlisted: Iterable[Hos
     """Yield a warning for each existing Node that lacks labels or taints of its pool: scaler did not create it."""
     for host in unlisted:
         node = state.node(host.name)
-        missing = cluster.carried_by(host).missing(node) if node else []
+        if node is None:
+            continue
+        wanted_marks = cluster.carried_by(host)
+        missing = wanted_marks.missing(node)
         if missing:
             yield f"{host.name} is a node already and is left as it is: it has no {', no '.join(missing)}"

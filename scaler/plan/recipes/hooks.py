@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 # The step of a before-hook also runs the hooks for its undo.
 UNDO: dict[str, Any] = {action: action.replace("before", "undo") for action in get_args(BeforeAction)}
-_AFTER: dict[str, HookAction] = {
+_ACTION_AFTER_STEP: dict[str, HookAction] = {
     "nodes_drained": "after-drain",
     "inventory_written": "after-add",
     "inventory_pruned": "after-remove",
@@ -26,7 +26,8 @@ def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[Step
     """Return the step that runs the hooks of ``action`` for the hosts called ``names``, if there are any."""
     hooks = tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)
     # Undo hooks run when this step is rolled back, so they need the step too.
-    has_undo_hooks = any(UNDO.get(action) in hook.at for hook in cluster.settings.hooks)
+    undo_action = UNDO.get(action)
+    has_undo_hooks = any(undo_action in hook.at for hook in cluster.settings.hooks)
     if not names or not (hooks or has_undo_hooks):
         return ()
     step = "hooks_" + action.replace("-", "_")
@@ -34,16 +35,20 @@ def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[Step
 
 
 def around(cluster: Cluster, steps: Iterable[StepSpec], first: BeforeAction | None = None) -> tuple[StepSpec, ...]:
-    """Return ``steps`` with hooks: ``first`` at the start, around each drain, and after the inventory is written."""
+    """Return ``steps`` with the steps that run hooks inserted.
+
+    The hooks of the action ``first`` run at the start, for all hosts. Other hooks run before and after each drain, and
+    after the inventory is written.
+    """
     with_hooks: list[StepSpec] = []
-    names: list[str] = []
+    host_names: list[str] = []
     for spec in steps:
-        names += spec.hosts
+        host_names += spec.hosts
         if spec.step == "nodes_drained":
             with_hooks += at(cluster, "before-drain", spec.hosts)
         with_hooks.append(spec)
-        if spec.step in _AFTER:
-            with_hooks += at(cluster, _AFTER[spec.step], spec.hosts)
-    distinct_names = list(dict.fromkeys(names))
+        if spec.step in _ACTION_AFTER_STEP:
+            with_hooks += at(cluster, _ACTION_AFTER_STEP[spec.step], spec.hosts)
+    distinct_names = list(dict.fromkeys(host_names))
     first_hooks = at(cluster, first, distinct_names) if first else ()
     return (*first_hooks, *with_hooks)

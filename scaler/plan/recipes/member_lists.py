@@ -43,11 +43,11 @@ def command(after: Plan, cluster: Cluster) -> str:
     return f"scaler add-master {staying}"
 
 
-def balancer_advice(after: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, str]:
+def balancer_advice(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> dict[str, str]:
     """Return the advice for each load balancer that is ``down``, unless its host leaves."""
-    leaving = {host.name for host in after.leaving}
+    leaving = {host.name for host in plan.leaving}
     staying = sorted(down.keys() - leaving)
-    return {name: _advice_for_balancer(after, cluster, name, down[name]) for name in staying}
+    return {name: _advice_for_balancer(plan, cluster, name, down[name]) for name in staying}
 
 
 def _advice_for_balancer(plan: Plan, cluster: Cluster, name: str, error: ScalerError) -> str:
@@ -68,9 +68,9 @@ def _advice_for_balancer(plan: Plan, cluster: Cluster, name: str, error: ScalerE
     return f"{advice}; cause: {cause}"
 
 
-def balancer_warnings(after: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> list[str]:
+def balancer_warnings(plan: Plan, cluster: Cluster, down: Mapping[str, ScalerError]) -> list[str]:
     """Return a warning with advice for each load balancer that is ``down``."""
-    return [f"{name}: {advice}" for name, advice in balancer_advice(after, cluster, down).items()]
+    return [f"{name}: {advice}" for name, advice in balancer_advice(plan, cluster, down).items()]
 
 
 def plan(

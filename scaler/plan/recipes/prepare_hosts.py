@@ -28,9 +28,10 @@ def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[
 
 
 def add_fence_step(plan: Plan, fenced: Collection[str]) -> Plan:
-    """Return ``plan`` with an update of the fence, by which the control plane blocks the ``fenced`` addresses.
+    """Return ``plan`` with a first step that updates the fence, if a joining host needs that update.
 
-    A host that joins the control plane needs the fence, and a host that joins at a fenced address needs it lifted.
+    The fence is the set of rules by which the control plane blocks the ``fenced`` addresses. A host that joins the
+    control plane must get these rules, and a host that joins at a fenced address must be unblocked.
     """
     if not fenced or plan.empty:
         return plan

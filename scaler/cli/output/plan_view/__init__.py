@@ -29,7 +29,10 @@ __all__ = ["changed_hosts", "show", "show_rollback"]
 
 
 def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
-    """Print ``plan`` to standard output; with ``verbose``, each step in place of the phases, and every host."""
+    """Print ``plan`` to standard output, section by section.
+
+    With ``verbose``, print every step in place of a summary, and do not shorten lists of hosts.
+    """
     view = view_of(plan, verbose=verbose)
     _show_present(view)
     if not plan.empty:
@@ -45,7 +48,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     _print(section("Preparation, which is not rolled back:", notes.preparations(view)))
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         edits = changed_hosts(plan, plan.steps, cluster)
-        _print(view.effects(_edit_lines(view, edits)))
+        edit_lines = _edit_lines(view, edits)
+        _print(view.effects(edit_lines))
         _print(notes.file_sources(plan, cluster))
     _show_limits(plan)
     _print(rollback.describe(view))
@@ -53,8 +57,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
 
 def _show_present(view: ChangeView) -> None:
     """Print the requested hosts that are in the wanted state already; some of them still get steps, as a repair."""
-    planned = {host.name for host in view.plan.hosts}
-    for has_steps, group in groupby(view.plan.present, lambda name: name in planned):
+    hosts_with_steps = {host.name for host in view.plan.hosts}
+    for has_steps, group in groupby(view.plan.present, lambda name: name in hosts_with_steps):
         names = list(group)
         verb = "is" if len(names) == 1 else "are"
         ending = "" if has_steps else ": nothing to do"
@@ -84,7 +88,8 @@ def _show_warnings(view: ChangeView) -> None:
     """Print the plan's warnings; similar warnings about many hosts are folded."""
     warnings = [f"warning: {warning}" for warning in view.plan.warnings]
     folded = by_named_host(warnings, view.hosts_in_warnings())
-    _print(shown(folded, verbose=view.verbose).splitlines(), "yellow")
+    text = shown(folded, verbose=view.verbose)
+    _print(text.splitlines(), style="yellow")
 
 
 def _show_limits(plan: AnyPlan) -> None:

@@ -18,18 +18,23 @@ if TYPE_CHECKING:
 def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[PlannedEdit]:
     """Return each change that the steps ``specs`` of ``plan`` make on existing hosts, with the names of the hosts."""
     partial_plan = plan.model_copy(update={"steps": tuple(specs)})
-    edits = view_of(partial_plan).edits(cluster, _common_edits(partial_plan, cluster))
+    common_edits = _common_edits(partial_plan, cluster)
+    # The view of a command can add changes of its own.
+    edits = view_of(partial_plan).edits(cluster, common_edits)
     return [(names, text) for names, text in edits if names]
 
 
 def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
-    """Yield the changes by steps that several commands share; the caller drops a change that has no hosts."""
-    if plan.batches("updates-fence"):
+    """Yield (host names, description) for each change made by the steps that several commands share.
+
+    The list of host names can be empty; the caller drops such a change.
+    """
+    if plan.has_step("updates-fence"):
         yield _reachable(plan, [*cluster.masters, *cluster.etcd]), "update the rules of scaler-fence.service"
     yield from _backend_edits(plan, cluster)
     yield from _api_server_edits(plan, cluster)
     yield from _vip_edits(plan, cluster)
-    if plan.batches("moves-endpoint"):
+    if plan.has_step("moves-endpoint"):
         for move in plan.endpoint_moves:
             yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
     yield from _balancer_edits(plan, cluster)
@@ -37,7 +42,7 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     yield from _cni_edits(plan, cluster)
     yield from _resets(plan, cluster)
     yield plan.hosts_of("powers-off"), "shut down"
-    if plan.batches("evicts-dns"):
+    if plan.has_step("evicts-dns"):
         yield plan.dns_nodes, "evict CoreDNS pods one at a time, to spread them"
 
 
@@ -61,34 +66,42 @@ def _running_balancers(plan: Plan, cluster: Cluster) -> list[str]:
 
 
 def _backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
-    """Yield the change of the load balancers' backends: for good, or only while a master restarts."""
+    """Yield (host names, description) if the plan changes the backends of the load balancers.
+
+    The plan either sets a new list of backends, or disables each master while that master restarts.
+    """
     from scaler.drivers import lb
 
     balancers = _running_balancers(plan, cluster)
-    disabled_masters = set(_staying_masters(plan, cluster)).intersection(plan.hosts_of("disables-backend"))
-    if plan.batches("sets-backends") and not plan.only_adds_etcd:
-        files = ", ".join(plan.balancer_files) or lb.driver_for(cluster.settings.loadbalancer).configuration
+    staying_masters = set(_staying_masters(plan, cluster))
+    disabled_masters = staying_masters.intersection(plan.hosts_of("disables-backend"))
+    if plan.has_step("sets-backends") and not plan.only_adds_etcd:
+        files = ", ".join(plan.balancer_files)
+        if not files:
+            files = lb.driver_for(cluster.settings.loadbalancer).configuration
         text = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
         yield balancers, text
-    elif plan.batches("restarts-api-servers") or disabled_masters:
+    elif plan.has_step("restarts-api-servers") or disabled_masters:
         yield balancers, "disable each master as a backend for its restart, then enable it"
 
 
 def _api_server_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the restarts and pauses of the API servers that stay."""
     masters = _staying_masters(plan, cluster)
-    if plan.batches("restarts-api-servers"):
+    if plan.has_step("restarts-api-servers"):
         pace = ", one at a time" if len(masters) > 1 else ""
         yield masters, f"restart the API server {_restart_reason(plan, cluster)}{pace}"
-    if plan.batches("pauses-api-servers"):
+    if plan.has_step("pauses-api-servers"):
         yield masters, "pause the API server for less than a second, if etcd's leader moves"
 
 
 def _restart_reason(plan: Plan, cluster: Cluster) -> str:
     """Return the end of the sentence "restart the API server"."""
-    changed_groups = {plan.adds_to, plan.removes_from} - {""}
-    changes_members = "etcd" in changed_groups or (cluster.own_etcd and bool(changed_groups))
-    if not changes_members:
+    changed_groups = (plan.adds_to, plan.removes_from)
+    adds_or_removes_hosts = any(changed_groups)
+    masters_run_etcd = cluster.own_etcd
+    changes_etcd_members = "etcd" in changed_groups or (masters_run_etcd and adds_or_removes_hosts)
+    if not changes_etcd_members:
         return "if its --etcd-servers is wrong"
     restarts = len(plan.batches("restarts-api-servers"))
     times = f" ({restarts} times)" if restarts > 1 else ""
@@ -96,55 +109,66 @@ def _restart_reason(plan: Plan, cluster: Cluster) -> str:
 
 
 def _vip_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
-    """Yield the moves of the VIP between load balancers."""
+    """Yield (host names, description) for the load balancers between which the plan moves the VIP."""
     vip = cluster.settings.vip
     if not vip:
         return
-    listed = [host.name for host in cluster.loadbalancers]
-    stopping = [name for name in listed if name in plan.hosts_of("moves-vip")]
-    returning = [name for name in listed if name in plan.hosts_of("returns-vip")]
+    balancers = [host.name for host in cluster.loadbalancers]
+    giving_up_vip = [name for name in balancers if name in plan.hosts_of("moves-vip")]
+    getting_vip_back = [name for name in balancers if name in plan.hosts_of("returns-vip")]
     running = _running_balancers(plan, cluster)
-    if stopping:
-        yield stopping, f"stop Keepalived; VIP {vip} moves to another load balancer"
-        yield [name for name in running if name not in stopping], "take over the VIP and its connections"
-    elif returning:
-        # A run that is resumed may have only the second half of the move.
-        yield [name for name in running if name not in returning], "hand the VIP's connections back"
+    if giving_up_vip:
+        yield giving_up_vip, f"stop Keepalived; VIP {vip} moves to another load balancer"
+        yield [name for name in running if name not in giving_up_vip], "take over the VIP and its connections"
+    elif getting_vip_back:
+        # A run that is resumed may have only the step that moves the VIP back.
+        yield [name for name in running if name not in getting_vip_back], "hand the VIP's connections back"
 
 
 def _balancer_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
-    """Yield the changes for load balancers that are added or removed."""
+    """Yield (host names, description) for the load balancers that are added, that stay, and that are removed."""
     vip = cluster.settings.vip
     programs = "the load balancer and Keepalived" if vip else "the load balancer"
-    added = [name for name in plan.hosts_of("adds-balancer") if name in cluster.control_plane]
-    yield added, f"configure and start {programs}"
+    added_on_existing_hosts = [name for name in plan.hosts_of("adds-balancer") if name in cluster.control_plane]
+    yield added_on_existing_hosts, f"configure and start {programs}"
 
-    if changing := plan.hosts_of("sets-peers"):
-        excluded = {*changing, *plan.dead, *plan.skipped}
-        peers = [host.name for host in cluster.loadbalancers if host.name not in excluded]
+    # This step is planned for the load balancers that join or leave, but it reconfigures the other ones.
+    joining_or_leaving = plan.hosts_of("sets-peers")
+    if joining_or_leaving:
+        excluded = {*joining_or_leaving, *plan.dead, *plan.skipped}
+        staying_balancers = [host.name for host in cluster.loadbalancers if host.name not in excluded]
         text = "set Keepalived's peers and priority, reload" if vip else "reload, if its configuration is stale"
-        yield peers, text
+        yield staying_balancers, text
 
     removed = [name for name in plan.hosts_of("resets-balancer") if name not in plan.dead]
     yield removed, f"stop {programs}, restore the previous files; its clients connect again"
 
 
 def _entry_edits(plan: Plan) -> Iterator[PlannedEdit]:
-    """Yield the changes of the names and routes that the hosts of an adopted cluster have for each node."""
+    """Yield (host names, description) for each change of /etc/hosts or of static routes.
+
+    In an adopted cluster, hosts can have a line in /etc/hosts and a route for each node.
+    """
     entries = plan.entries
     if entries is None:
         return
-    if added := shown(host_list(plan.hosts_of("adds-entries"))):
-        yield entries.names_on, f"add {added} to /etc/hosts"
-        yield entries.routes_on, f"add the route to the pods of {added}, also in {entries.file}"
-    if removed := shown(host_list(plan.hosts_of("removes-entries"))):
-        yield entries.names_on, f"delete {removed} from /etc/hosts, except in lines written by hand"
-        yield entries.routes_on, f"delete the route to the pods of {removed}, also in {entries.file}"
+    hosts_with_names = entries.names_on
+    hosts_with_routes = entries.routes_on
+
+    added_nodes = plan.hosts_of("adds-entries")
+    if added := shown(host_list(added_nodes)):
+        yield hosts_with_names, f"add {added} to /etc/hosts"
+        yield hosts_with_routes, f"add the route to the pods of {added}, also in {entries.file}"
+
+    removed_nodes = plan.hosts_of("removes-entries")
+    if removed := shown(host_list(removed_nodes)):
+        yield hosts_with_names, f"delete {removed} from /etc/hosts, except in lines written by hand"
+        yield hosts_with_routes, f"delete the route to the pods of {removed}, also in {entries.file}"
 
 
 def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the restart, on all nodes, of a CNI that stores its data in etcd."""
-    if plan.batches("restarts-cni"):
+    if plan.has_step("restarts-cni"):
         masters = cluster.masters if cluster.settings.masters_are_nodes else ()
         nodes = _reachable(plan, [*masters, *cluster.workers])
         yield nodes, f"restart the pods of {cluster.settings.cni} with the new list of etcd members"
@@ -154,7 +178,8 @@ def _resets(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the resets of leaving hosts; hosts that are reset in the same way share an entry."""
     hosts_by_text: dict[str, list[str]] = {}
     for name in plan.hosts_of("resets"):
-        hosts_by_text.setdefault(_describe_reset(plan, name, cluster), []).append(name)
+        text = _describe_reset(plan, name, cluster)
+        hosts_by_text.setdefault(text, []).append(name)
     for text, names in hosts_by_text.items():
         yield names, text
 

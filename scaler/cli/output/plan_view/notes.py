@@ -24,7 +24,7 @@ _RISKY_OPTIONS = ("force", "delete_emptydir_data", "allow_pending", "keep_cordon
 
 
 def risks(view: ChangeView) -> Iterator[str]:
-    """Yield the plan's losses and surprises; unlike lists of hosts, they are never shortened."""
+    """Yield the lines about the risks of a plan: risky options, endangered pods, and other notes."""
     plan = view.plan
     if options := _risky_options(plan):
         yield f"Options: {', '.join(options)}"
@@ -37,6 +37,7 @@ def risks(view: ChangeView) -> Iterator[str]:
     if isinstance(plan, PoolPlan):
         yield from _pool_notes(plan)
     if isinstance(plan, Plan) and plan.from_model:
+        # In an adopted cluster, new nodes are copied from an existing node, the model.
         yield from _model_notes(plan.from_model)
 
 
@@ -77,13 +78,17 @@ def _model_notes(source: FromModel) -> Iterator[str]:
 
 
 def inherited_marks(view: ChangeView) -> Iterator[str]:
-    """Yield the labels and taints that joining nodes get from the node that they replace, or have kept on standby."""
+    """Yield lines like "n1, n2: labels a=b" for the labels and taints that joining nodes inherit.
+
+    A node inherits them from the node that it replaces, or has kept them while it was on standby.
+    """
     plan = view.plan
     if not isinstance(plan, Plan):
         return
     hosts_by_text: dict[str, list[str]] = {}
     for host in plan.joining:
         marks = plan.marks.get(host.name, Marks())
+        # Marks.words formats each label and taint; labels and taints get separate lines.
         if labels := Marks(labels=marks.labels).words:
             hosts_by_text.setdefault("labels " + ", ".join(labels), []).append(host.name)
         if taints := Marks(taints=marks.taints).words:
@@ -93,9 +98,10 @@ def inherited_marks(view: ChangeView) -> Iterator[str]:
 
 
 def preparations(view: ChangeView) -> Iterator[str]:
-    """Yield a line for the hosts that get the same preparation."""
+    """Yield a line "HOSTS: PREPARATION" for each group of hosts that get the same preparation."""
     hosts_by_text: dict[str, list[str]] = {}
     for name, preparation in prepare_hosts.planned(view.plan).items():
+        # The preparation of a host that must boot first is not known yet.
         text = preparation.text if preparation else "after its boot, turn swap off and install packages, if needed"
         hosts_by_text.setdefault(text, []).append(name)
     for text, names in hosts_by_text.items():

@@ -44,8 +44,9 @@ def all_steps(plan: AnyPlan, cluster: Cluster | CloudCluster) -> Iterator[str]:
 def summary(view: ChangeView) -> list[str]:
     """Return the short form of the steps: by host for a rolling change, otherwise by phase."""
     plan = view.plan
-    if (lines := view.phases()) is not None:
-        return _numbered("Phases:", lines)
+    command_specific_phases = view.phases()
+    if command_specific_phases is not None:
+        return _numbered("Phases:", command_specific_phases)
     if isinstance(plan, Plan) and plan.is_rolling:
         order = _host_order(view)
         return _numbered("Order:", order) if order else []
@@ -70,11 +71,14 @@ def _phases_title(plan: AnyPlan) -> str:
 def _batches(plan: AnyPlan) -> set[tuple[str, ...]]:
     """Return the groups of hosts that pass the phases together: the hosts that share their last step."""
     if isinstance(plan, PoolPlan) and plan.wants.sizes and not plan.wants.replacement:
-        # The machines of all batches are terminated together, so only the drains show the batches.
+        # The plan resizes a cloud pool. It terminates all machines together, so only the drains show the batches.
         return set(plan.batches("drains"))
-    # Hooks and shutdowns follow a change that is complete.
+    # Ignore the final hooks and shutdowns (tagged "leaves-no-trace"): they run after the change is complete.
     main_steps = [spec for spec in plan.steps if not spec.has("leaves-no-trace")]
-    return {spec.hosts for spec in main_steps if spec.step == main_steps[-1].step}
+    if not main_steps:
+        return set()
+    last_step = main_steps[-1].step
+    return {spec.hosts for spec in main_steps if spec.step == last_step}
 
 
 def _phase_lines(view: ChangeView) -> Iterator[str]:
@@ -89,7 +93,7 @@ def _phase_lines(view: ChangeView) -> Iterator[str]:
             label += f" ({view.format_hosts(names)})"
         if phase.name in SERIAL_PHASES and len(set(names)) > 1:
             label += ", one at a time"
-        # Each hook stands for itself.
+        # A repeated phase continues the earlier one, except for hooks, which are independent of each other.
         if label in earlier_labels and phase.name != "Hooks":
             label += ", continued"
         earlier_labels.add(label)
@@ -100,17 +104,20 @@ def _hosts_by_phase(plan: AnyPlan) -> dict[_Phase, list[str]]:
     """Return the phases in order, with their hosts; a phase that is repeated for other hosts appears once."""
 
     def phase_and_direction(spec: StepSpec) -> tuple[str, bool]:
-        return plan.kind.phase_of(spec.step), plan.removes_all(*spec.hosts)
+        hosts_leave = plan.removes_all(*spec.hosts)
+        return plan.kind.phase_of(spec.step), hosts_leave
 
     hosts_by_phase: dict[_Phase, list[str]] = {}
-    previous_name = ""
-    for (name, for_leaving_hosts), group in groupby(plan.steps, phase_and_direction):
+    previous_phase_name = ""
+    for (phase_name, for_leaving_hosts), group in groupby(plan.steps, phase_and_direction):
         specs = list(group)
-        phase = _Phase(name, for_leaving_hosts, _distinct_words(plan, specs))
+        step_labels = _distinct_words(plan, specs)
+        phase = _Phase(phase_name, for_leaving_hosts, step_labels)
         # The wait for etcd after a change of its members is no phase of its own.
-        only_waits = previous_name in SERIAL_PHASES and all(spec.has("guards-etcd") for spec in specs)
-        previous_name = name
-        if phase.words and not only_waits:
+        follows_member_change = previous_phase_name in SERIAL_PHASES
+        only_waits_for_etcd = follows_member_change and all(spec.has("guards-etcd") for spec in specs)
+        previous_phase_name = phase_name
+        if step_labels and not only_waits_for_etcd:
             for spec in specs:
                 hosts_by_phase.setdefault(phase, []).extend(spec.hosts)
     return hosts_by_phase
@@ -148,7 +155,8 @@ def _words(plan: AnyPlan, spec: StepSpec) -> str:
     words = plan.kind.words_for(spec.step)
     if spec.has("runs-hooks"):
         return f"{words} ({', '.join(spec.hooks)})" if spec.hooks else ""
-    if spec.has("drains") and spec.step not in plan.kind.words:
+    command_overrides_words = spec.step in plan.kind.words
+    if spec.has("drains") and not command_overrides_words:
         return _drain_words(plan, spec)
     return "" if _has_no_effect(plan, spec) else words
 
@@ -170,5 +178,6 @@ def _has_no_effect(plan: AnyPlan, spec: StepSpec) -> bool:
     if not isinstance(plan, Plan):
         return False
     if spec.has("uncordons-new-node") and plan.from_model:
+        # The new node is copied from a model node, and the plan says whether the copy stays cordoned.
         return plan.from_model.cordoned
     return spec.has("sets-backends") and plan.only_adds_etcd

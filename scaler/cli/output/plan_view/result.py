@@ -27,12 +27,17 @@ def describe(view: ChangeView, cluster: Cluster | CloudCluster, arrow: str) -> I
         return _pool_counts(plan, arrow)
     if not (isinstance(plan, Plan) and isinstance(cluster, Cluster)):
         return ()
-    parts = view.result(cluster, arrow)
-    return _host_counts(plan, cluster, arrow) if parts is None else parts
+    command_specific_parts = view.result(cluster, arrow)
+    if command_specific_parts is not None:
+        return command_specific_parts
+    return _host_counts(plan, cluster, arrow)
 
 
 def _host_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
-    """Yield each number of hosts that the plan changes, before and after."""
+    """Yield a text like "workers 2 → 3" for each number of hosts that the plan changes.
+
+    For a plan in which no host joins or leaves, yield one summary, such as "3 hosts rebooted".
+    """
     if plan.creates_cluster:
         yield f"masters 0 {arrow} 1, etcd members 0 {arrow} 1"
     elif plan.sizing:
@@ -94,7 +99,7 @@ def _promoted_worker_count(plan: Plan, cluster: Cluster, arrow: str) -> Iterator
 
 def _changes_balancer_hosts(plan: Plan, cluster: Cluster) -> bool:
     """Return whether a master that joins or leaves is a load balancer too."""
-    if plan.batches("adds-balancer"):
+    if plan.has_step("adds-balancer"):
         return True
     if plan.removes_from != "masters" or plan.without_api:
         return False
@@ -128,7 +133,10 @@ def _pool_counts(plan: PoolPlan, arrow: str) -> Iterator[str]:
 
 
 def host_lines(view: ChangeView) -> Iterator[str]:
-    """Yield the plan's hosts, each with its remark, and then the nodes that were passed over."""
+    """Yield a line for each host of the plan, with its remark; without --verbose, only for the first few hosts.
+
+    If the plan sets the number of workers (it has a ``sizing``), also yield lines about the nodes that stay.
+    """
     sizing: Sizing | None = getattr(view.plan, "sizing", None)
     remarks = view.roles() or _remarks(view.plan, sizing)
     hosts = view.listed_hosts()
@@ -140,14 +148,19 @@ def host_lines(view: ChangeView) -> Iterator[str]:
     if omitted:
         yield f"  and {view.format_hosts(omitted)}; --verbose lists them"
     if sizing and remarks:
-        if sizing.short:
-            yield f"  {sizing.short} more should leave, and cannot"
+        unremovable_count = sizing.short
+        if unremovable_count:
+            yield f"  {unremovable_count} more should leave, and cannot"
         for line in sizing.staying:
             yield f"  {line}"
 
 
 def _remarks(plan: AnyPlan, sizing: Sizing | None) -> Mapping[str, str]:
-    """Return by host whether it joins or leaves in a replacement; in other plans, why scaler has chosen it."""
-    if plan.joins:
+    """Return the remark to print after each host, by host name.
+
+    In a replacement, the remark is "joins" or "leaves". If scaler chose the hosts, it is the reason for the choice.
+    """
+    is_replacement = bool(plan.joins)
+    if is_replacement:
         return {host.name: "leaves" if plan.removes_all(host.name) else "joins" for host in plan.hosts}
     return sizing.chosen if sizing else {}

@@ -25,20 +25,25 @@ def describe(view: ChangeView) -> Iterator[str]:
     plan = view.plan
     if isinstance(plan, PoolPlan) and plan.wants.replacement:
         yield replacement_view.rollback(plan, plan.wants.replacement)
-    elif text := view.rollback():
-        yield f"Rollback: {text}"
+    elif command_specific_text := view.rollback():
+        yield f"Rollback: {command_specific_text}"
     else:
+        adds_and_removes = bool(plan.joins)
         for leaving, hosts in groupby(plan.hosts, lambda host: plan.removes_all(host.name)):
             names = [host.name for host in hosts]
-            label = f"Rollback of {shown(host_list(names))}" if plan.joins else "Rollback"
-            yield f"{label}: {_describe_for_hosts(plan, set(names), leaving=leaving)}"
+            label = "Rollback"
+            if adds_and_removes:
+                label += f" of {shown(host_list(names))}"
+            description = _describe_for_hosts(plan, set(names), leaving=leaving)
+            yield f"{label}: {description}"
 
 
 def _describe_for_hosts(plan: AnyPlan, names: set[str], *, leaving: bool) -> str:
     """Return how, and until which step, the hosts ``names`` are rolled back; all of them join, or all leave."""
     undoable, point_of_no_return = _steps_until_commit(plan, names, leaving=leaving)
     is_automatic = plan.on_failure != "stop"
-    if not has_undo(undoable) or not (is_automatic or plan.kind.rollback_by):
+    can_roll_back = is_automatic or plan.kind.rollback_by is not None
+    if not has_undo(undoable) or not can_roll_back:
         return NO_ROLLBACK
     if not leaving and _were_promoted(plan, names):
         return NO_ROLLBACK
@@ -50,14 +55,17 @@ def _describe_for_hosts(plan: AnyPlan, names: set[str], *, leaving: bool) -> str
 
 
 def _steps_until_commit(plan: AnyPlan, names: set[str], *, leaving: bool) -> tuple[list[str], str]:
-    """Return the hosts' steps that a rollback reaches, and the title of their point of no return, if there is one."""
+    """Return the steps that a rollback can undo on the hosts ``names``, and the title of the point of no return.
+
+    The point of no return is the first step that commits the change. If no step commits, the title is empty.
+    """
     undoable: list[str] = []
     for spec in plan.steps:
         if names.isdisjoint(spec.hosts):
             continue
         step = steps.find(spec.step)
         if step.commits:
-            # For a host that joins, this step is undone too, unless it is done.
+            # A joining host can still be rolled back while this step is unfinished; a leaving host cannot.
             if not leaving:
                 undoable.append(spec.step)
             return undoable, step.title
@@ -66,7 +74,8 @@ def _steps_until_commit(plan: AnyPlan, names: set[str], *, leaving: bool) -> tup
 
 
 def _were_promoted(plan: AnyPlan, names: set[str]) -> bool:
-    """Return whether an earlier run has promoted the new masters or members ``names``: they need no files."""
+    """Return whether an earlier run has already promoted all the new masters or etcd members ``names``."""
     if not isinstance(plan, Plan) or plan.adds_to not in {"masters", "etcd"}:
         return False
+    # A plan installs only the hosts that are not promoted yet.
     return names.isdisjoint(plan.hosts_of("installs-member"))
