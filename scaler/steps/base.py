@@ -91,7 +91,7 @@ class StepContext(RunContext):
         return Roster(masters=masters, etcd=etcd, workers=len(self.cluster.working()))
 
     def finish(self) -> None:
-        """Report what the load balancers need that were left out."""
+        """Finish the run, and tell the operator how to update each load balancer that was down during it."""
         super().finish()
         for name, advice in member_lists.balancer_advice(self.plan, self.cluster, self.balancers_down).items():
             self.postpone(name, advice)
@@ -192,6 +192,7 @@ def run_playbook(
                 failures[name] = host_run.failure
             if not host_run.lost:
                 context.answered.add(name)
+        # Wait only for hosts that have answered a playbook earlier in this run.
         lost = [host for host in pending if host_runs[host.name].lost and host.name in context.answered]
         pending, key_failures = _reconnect(context, lost)
         failures |= key_failures
@@ -207,8 +208,12 @@ def _inventory_variables(context: StepContext, host: Host) -> dict[str, Any]:
 
 
 def _play_variables(context: StepContext) -> dict[str, Any]:
-    """Return the variables for all hosts: the cluster's settings, and a name by which hosts know a repeated play."""
-    # Ansible would evaluate Jinja in the annotations of verify_pods, and in the arguments of hooks.
+    """Return the playbook variables that are the same for all hosts.
+
+    ``scaler_operation`` stays the same when a playbook is repeated after a lost connection, so that a host recognizes
+    the repetition.
+    """
+    # verify_pods and hooks are left out: Ansible would evaluate Jinja in their annotations and arguments.
     settings = context.cluster.settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"})
     return {
         **settings,
@@ -221,6 +226,7 @@ def _reconnect(context: StepContext, lost: Sequence[Host]) -> tuple[list[Host], 
     """Wait for the ``lost`` hosts; return the hosts that answer again, and a failure for each changed host key."""
     for host in lost:
         context.say(f"lost connection to {host.name}; retrying for {context.cluster.settings.reconnect_seconds} s")
+    # ssh.run itself retries the connection.
     responses = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
     reconnected = [host for host in lost if not isinstance(responses[host.name], ScalerError)]
     key_failures = {name: error.with_hint for name, error in responses.items() if isinstance(error, HostKeyError)}

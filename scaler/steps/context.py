@@ -110,7 +110,7 @@ class RunContext:
         return 0.0
 
     def finish(self) -> None:
-        """Finish the working state of the steps, newest first; called however the run ends."""
+        """Call the clean-up of each state that steps keep in this context, newest first, however the run ends."""
         for key in reversed(list(self._state)):
             key.finish(self)
 

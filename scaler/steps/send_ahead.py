@@ -35,9 +35,10 @@ SEND_LOCKS = RunState[dict[str, str]](lambda _: {})
 
 
 def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_node: bool = True) -> None:
-    """Start to send their ``files`` to ``hosts``, in one thread per architecture; skip hosts that have a transfer.
+    """Start to send ``files(host)`` to each host in the background, in one thread per architecture.
 
-    ``of_node`` means that they are a node's files, which a running worker can serve.
+    Each thread holds a lock file until it ends; a host that already has such a lock is skipped. ``of_node`` means that
+    the files are a node's binaries and images, which can be copied from a running worker.
     """
 
     def send_and_unlock(targets: Sequence[Host], arch: str, lock_descriptor: int) -> None:
@@ -60,7 +61,10 @@ def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_nod
 
 
 def _send(context: StepContext, hosts: Sequence[Host], arch: str, files: FilesOf, *, of_node: bool) -> None:
-    """Send the same files to ``hosts`` of one architecture; a node's files may come from a worker in the plan."""
+    """Send the same files to ``hosts``, which all have the architecture ``arch``, and count the bytes.
+
+    ``of_node`` means that the files are a node's binaries and images; the plan may name a worker to copy them from.
+    """
     first_host = hosts[0]
     source_worker = None
     beside_etcd = False
@@ -85,7 +89,10 @@ def start_for_nodes(context: StepContext, hosts: Sequence[Host]) -> None:
 def install(
     context: StepContext, playbook: str, group: str, hosts: Sequence[Host], variables: dict[str, dict[str, Any]]
 ) -> Failures:
-    """Run ``playbook``, which renders its files while the binaries are on their way, and then waits for them."""
+    """Run ``playbook`` while binaries are still being sent to ``hosts``, and wait for the transfers to end.
+
+    The playbook gets the lock file of each host's transfer, so that it can wait for the binaries.
+    """
     if not hosts:
         return {}
     host_variables = {}

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 READY_SECONDS = 60.0
 READY_TIMES = 3
-_EVERY = 0.25
+_POLL_SECONDS = 0.25
 
 
 def client_for(context: StepContext, host: Host) -> Kube:
@@ -40,10 +40,11 @@ def must_be_ready(context: StepContext, host: Host, *, timeout: float = READY_SE
     last_failure = "no answer yet"
 
     def why_not_stable() -> str:
+        """Probe once; return the last failure until enough probes in a row have succeeded."""
         nonlocal successes, last_failure
         if successes:
-            # Together with the pause of wait_while, this makes a second. Failed probes are repeated sooner.
-            context.clock.sleep(1.0 - _EVERY)
+            # After a success, extend the short pause of wait_while to a full second.
+            context.clock.sleep(1.0 - _POLL_SECONDS)
         failure = why_not_ready(context, host)
         if failure:
             successes = 0
@@ -52,6 +53,6 @@ def must_be_ready(context: StepContext, host: Host, *, timeout: float = READY_SE
             successes += 1
         return "" if successes >= READY_TIMES else last_failure
 
-    if why := wait_while(context.clock, why_not_stable, timeout=timeout, every=_EVERY):
+    if why := wait_while(context.clock, why_not_stable, timeout=timeout, every=_POLL_SECONDS):
         log = log_excerpt(context, host, "kube-apiserver.service")
         raise StepError(f"{host.name}: its API server is not ready after {limit_text(timeout)}: {why}{log}")

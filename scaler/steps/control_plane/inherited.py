@@ -23,14 +23,17 @@ if TYPE_CHECKING:
 
 
 def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str, tuple[str, ...]]:
-    """Return the names that the running hosts share in their serving certificates, by the flag of the certificate."""
+    """Return the names that the serving certificates of all running hosts have in common.
+
+    Each key is the command-line flag that sets a certificate.
+    """
     if etcd_only:
         components = [ETCD]
     elif context.own_etcd:
         components = [APISERVER, ETCD]
     else:
         components = [APISERVER]
-    running = setups.read_all(context.ssh, _others(context, host, components), components)
+    running = setups.read_all(context.ssh, _other_running_hosts(context, host, components), components)
     return _comparison(context, running).shared_names()
 
 
@@ -55,16 +58,16 @@ def read_quota(context: StepContext) -> int:
 
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
     """Raise StepError if ``components`` run differently on the new ``host`` than on a running one."""
-    hosts = [host, *_others(context, host, components)]
+    hosts = [host, *_other_running_hosts(context, host, components)]
     results = on_each(hosts, lambda member: setups.read(context.ssh, member, components))
-    new = results.pop(host.name)
-    if isinstance(new, ScalerError):
-        raise new
-    # The plan has compared them all, so the loss of one does not stop the run here.
-    others = [result for result in results.values() if not isinstance(result, ScalerError)]
-    comparison = _comparison(context, [new, *others])
-    for other in others:
-        differences = [str(difference) for difference in comparison.differences(new, other, new=True)]
+    new_setup = results.pop(host.name)
+    if isinstance(new_setup, ScalerError):
+        raise new_setup
+    # Skip a running host that cannot be read now: planning has already compared all running hosts.
+    other_setups = [result for result in results.values() if not isinstance(result, ScalerError)]
+    comparison = _comparison(context, [new_setup, *other_setups])
+    for other in other_setups:
+        differences = [str(difference) for difference in comparison.differences(new_setup, other, new=True)]
         if differences:
             raise StepError(
                 f"{host.name} does not run as {other.host.name} does: {'; '.join(differences)}",
@@ -72,13 +75,14 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
             )
 
 
-def _others(context: StepContext, host: Host, components: Sequence[str]) -> list[Host]:
-    """Return the hosts that ran ``components`` before this run, and are not lost."""
+def _other_running_hosts(context: StepContext, host: Host, components: Sequence[str]) -> list[Host]:
+    """Return the inventory's hosts that run ``components``, except ``host`` and the dead hosts."""
     hosts = context.cluster.etcd if list(components) == [ETCD] else context.cluster.masters
     return [other for other in hosts if other.name != host.name and other.name not in context.plan.dead]
 
 
 def _comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
     """Return a comparison of the ``running`` setups that also knows the names and addresses of the plan's hosts."""
+    # The plan's hosts get empty settings: only their names and addresses matter.
     planned = (setups.Setup(host, setups.ControlPlaneSettings()) for host in context.plan.hosts)
     return Comparison([*running, *planned], context.cluster.settings.control_plane_may_differ)

@@ -25,36 +25,36 @@ if TYPE_CHECKING:
 def inspect(
     context: StepContext, *, everywhere: bool = True, configured: bool = False, removed: Collection[Host] = ()
 ) -> MembershipTable:
-    """Return the current membership as a table; hosts have the names that the inventory or this plan gives them.
+    """Return a table of the members according to the inventory, etcd, API servers, load balancers and Nodes.
 
-    Without ``everywhere``, load balancers on the workers are not queried. The backends of a load balancer are those
-    that are up, or with ``configured`` all but former masters. ``removed`` hosts are not queried, and are left out of
-    the rows for the inventory.
+    Load balancers that run on every worker are queried only if ``everywhere`` is true. A backend counts only while it
+    is up; if ``configured`` is true, it also counts while it is down, unless it is a former master. The ``removed``
+    hosts are not queried, and are left out of the inventory's rows.
     """
     removed_names = {host.name for host in removed}
     cluster = context.cluster
     plan = context.plan
     known_hosts = [*cluster.hosts().values(), *plan.hosts]
-    by_address = {host.address: host.name for host in known_hosts}
-    by_url = {client_url(host): host.name for host in known_hosts}
+    name_by_address = {host.address: host.name for host in known_hosts}
+    name_by_url = {client_url(host): host.name for host in known_hosts}
     members = context.etcd.members()
-    etcd_hosts = [*cluster.etcd, *_new_voting_hosts(context, members, by_url)]
+    etcd_hosts = [*cluster.etcd, *_new_voting_hosts(context, members, name_by_url)]
     masters = list(cluster.masters)
     if plan.adds_to == "masters":
         masters += [host for host in plan.hosts if host in context.masters]
-    serving = without(context.masters, removed_names)
-    # A master that was left for later is not contacted.
-    reachable = without(serving, context.later)
-    etcd_lists = {master.name: running.read_flags(context.ssh, master).etcd_servers for master in reachable}
+    serving_masters = without(context.masters, removed_names)
+    # Do not contact a master whose remaining work the run has postponed.
+    reachable_masters = without(serving_masters, context.later)
+    etcd_lists = {master.name: running.read_flags(context.ssh, master).etcd_servers for master in reachable_masters}
     return membership.table(
         etcd=_names_except(etcd_hosts, removed_names),
         masters=_names_except(masters, removed_names),
         members=members,
         etcd_lists=etcd_lists,
-        by_url=by_url,
-        backends=_backends(context, by_address, removed_names, everywhere=everywhere, configured=configured),
+        by_url=name_by_url,
+        backends=_backends(context, name_by_address, removed_names, everywhere=everywhere, configured=configured),
         nodes=context.installer.masters.master_nodes(context.kube),
-        serving=[master.name for master in serving],
+        serving=[master.name for master in serving_masters],
     )
 
 
@@ -72,30 +72,38 @@ def _names_except(hosts: Iterable[Host], excluded: Collection[str]) -> list[str]
 
 
 def _backends(
-    context: StepContext, by_address: dict[str, str], away: Collection[str], *, everywhere: bool, configured: bool
+    context: StepContext,
+    name_by_address: dict[str, str],
+    skipped_hosts: Collection[str],
+    *,
+    everywhere: bool,
+    configured: bool,
 ) -> list[MembershipRow]:
-    """Return a row for each load balancer that is not on a host ``away``, with the names of its backends that are up.
+    """Return one row per load balancer, with the names of its backends that are up.
 
-    With ``configured``, known hosts count also while they are down. Without ``everywhere``, load balancers on the
-    workers are not queried.
+    If ``configured`` is true, a backend that is down counts too, unless it is unknown or a former master. Load
+    balancers on ``skipped_hosts`` are not queried. Load balancers that run on every worker are queried only if
+    ``everywhere`` is true.
     """
-    if driver_of(context).everywhere and not everywhere:
+    runs_on_every_worker = driver_of(context).everywhere
+    if runs_on_every_worker and not everywhere:
         return []
     counted_while_down: set[str] = set()
     if configured:
-        counted_while_down = by_address.keys() - _former_addresses(context)
+        counted_while_down = name_by_address.keys() - _former_addresses(context)
     rows = []
-    for balancer, backends in read_backends(context, away).items():
+    for balancer, backends in read_backends(context, skipped_hosts).items():
         addresses = [backend.address for backend in backends if backend.up or backend.address in counted_while_down]
-        names = [by_address.get(address, address) for address in addresses]
+        names = [name_by_address.get(address, address) for address in addresses]
         rows.append(membership.backends(balancer, names))
     return rows
 
 
 def _former_addresses(context: StepContext) -> set[str]:
-    """Return the addresses of the standby hosts that the plan does not change; none for a plan without hosts.
+    """Return the addresses that may belong to former masters: those of the standby hosts outside the plan.
 
-    A load balancer that was down during a removal still has the former master, which is no member.
+    A load balancer that was down while a master was removed still lists that master. The result is empty if the plan
+    has no hosts.
     """
     planned = {host.name for host in context.plan.hosts}
     if not planned:
@@ -119,17 +127,17 @@ class MembershipConsistent(FixedDescription, NoUndo):
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Read the membership until it is consistent, for at most SECONDS; skip what was left for later."""
+        """Wait until all sources agree on the control plane's members; raises StepError after the timeout."""
         leaving = [host for host in hosts if context.plan.removes(host)]
 
-        def differences() -> list[str]:
-            """Read the membership, keep it for the run's result, and return its inconsistencies."""
+        def read_differences() -> list[str]:
+            """Read the membership, keep it for the run's result, and return the differences between its sources."""
             table = inspect(context, removed=leaving)
             context.measures["sets"] = table.model_dump(mode="json")
             return table.differences()
 
-        if remaining := wait_while(context.clock, differences, timeout=SECONDS, every=1.0):
-            why = "; ".join(remaining)
+        if differences := wait_while(context.clock, read_differences, timeout=SECONDS, every=1.0):
+            why = "; ".join(differences)
             raise StepError(f"control-plane membership is not consistent: {why}; waited {limit_text(SECONDS)}")
         return {}
 

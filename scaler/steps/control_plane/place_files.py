@@ -25,7 +25,7 @@ ETCD_UNIT = "etcd.service"
 APISERVER = "kube-apiserver.service"
 CONTROLLERS = ("kube-controller-manager.service", "kube-scheduler.service")
 REMOVALS = {"masters": "master_remove.yml", "etcd": "etcd_remove.yml"}
-_PKI = ("etcd_pki", "kube_apiserver_pki", "kube_controller_manager_pki", "kube_scheduler_pki")
+_PKI_DIRECTORY_VARIABLES = ("etcd_pki", "kube_apiserver_pki", "kube_controller_manager_pki", "kube_scheduler_pki")
 # The --etcd-servers that each API server got last in this run.
 ETCD_SERVERS = RunState[dict[str, tuple[str, ...]]](lambda _: {})
 # etcd's initial-cluster for each host, once the host's learner is added.
@@ -43,17 +43,19 @@ def install_hosts(
     start_seconds: int = 0,
     staging: bool = False,
 ) -> Failures:
-    """Install missing files on ``hosts`` and start the units ``run`` (None: all); a failure has the unit's log.
+    """Install the missing files on ``hosts`` and start units; return each host's failure, with the unit's log.
 
-    ``etcd_servers`` are each API server's ``--etcd-servers``: by default those that it got last in this run, or else
-    every voting member except its own. ``group`` is by default the group to which the plan adds hosts. etcd's
-    configuration is written only when ``INITIAL_CLUSTER`` has the members that it starts with; the ``first``
-    member of a cluster starts with itself alone. If ``start_seconds`` is not 0, scaler waits for etcd's start for at
-    most that many seconds; the start then continues by itself. The binaries are sent ahead for the ``first`` host,
-    and while ``staging`` others.
+    * ``run``: the units to start; None starts all units.
+    * ``etcd_servers``: the ``--etcd-servers`` of each host's API server. By default a host keeps the list that it got
+      last in this run, or else gets all voting members on other hosts.
+    * ``group``: the group of the hosts; by default the group to which the plan adds hosts.
+    * ``first``: the host is the first of a new cluster, so its etcd member starts alone. Any other host gets etcd's
+      configuration only once ``INITIAL_CLUSTER`` has an entry for it.
+    * ``start_seconds``: unless 0, the longest wait for etcd's start, which then continues by itself.
+    * ``staging``: send the binaries in the background, as is always done for the ``first`` host.
     """
     group = group or joined_group(context)
-    # The first host of a cluster has no other to be built after.
+    # The first host of a cluster has no running host to copy, so it is built from scaler's templates.
     installer = TemplateMasters() if first else context.installer.masters
     if etcd_servers:
         context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in etcd_servers.items()}
@@ -86,6 +88,7 @@ def _plan_installation(
     context: StepContext, host: Host, group: Group, *, first: bool, start_seconds: int
 ) -> Installation:
     """Return the installer's input for ``host``; the ``first`` host of a cluster inherits nothing from others."""
+    # A joining master that has no --etcd-servers yet uses the members on the other hosts.
     if group == "masters" and not first and host.name not in context[ETCD_SERVERS]:
         context[ETCD_SERVERS][host.name] = tuple(other_members(context, host))
 
@@ -110,25 +113,29 @@ def _plan_installation(
 def _common_variables(
     context: StepContext, installation: Installation, units_to_start: Sequence[str] | None, *, first: bool
 ) -> dict[str, Any]:
-    """Return the variables that the playbooks of all installers get."""
+    """Return the playbook variables for one host that do not depend on the installer.
+
+    ``first`` means that the host is the first of a new cluster. If ``units_to_start`` is None, all units start.
+    """
     host = installation.host
-    directory = installation.directory
+    pki_directory = installation.directory
     variables: dict[str, Any] = {
         "node_name": host.name,
         "node_ip": host.address,
-        **dict.fromkeys(_PKI, directory),
+        **dict.fromkeys(_PKI_DIRECTORY_VARIABLES, pki_directory),
         "etcd_wanted": installation.group == "etcd" or context.own_etcd,
         "scaler_claim": {
             "cluster": context.cluster.name,
             "node": host.name,
             "run": context.run,
-            "ca": sha256(directory / "ca.crt"),
+            "ca": sha256(pki_directory / "ca.crt"),
         },
     }
     if not first:
         variables |= {"etcd_initial_cluster": installation.initial_cluster, "etcd_initial_cluster_state": "existing"}
     if not context.plan.creates_cluster:
-        variables[profiles.VARIABLE] = context.plan.inherited_variables.get(profiles.VARIABLE, profiles.LEGACY)
+        inherited_profile = context.plan.inherited_variables.get(profiles.VARIABLE, profiles.LEGACY)
+        variables[profiles.VARIABLE] = inherited_profile
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds
     if units_to_start is not None:
@@ -139,7 +146,10 @@ def _common_variables(
 
 
 def other_members(context: StepContext, host: Host) -> list[str]:
-    """Return the client URLs of all voting members but ``host``'s, for an API server whose own does not vote yet."""
+    """Return the client URLs of the voting etcd members on all hosts except ``host``.
+
+    The API server of a new master uses these members until the member on its own host is promoted.
+    """
     members = [member for member in context.etcd.members() if peer_url(host) not in member.peer_urls]
     return client_urls(members)
 

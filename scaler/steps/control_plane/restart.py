@@ -70,7 +70,10 @@ class HostRestart:
         return self.finish(action, remedy)
 
     def refusal(self) -> may_stop.StopRefusal | None:
-        """Return why the cluster cannot do without the host now; None if it can."""
+        """Return why the host must not stop now, or None if it may.
+
+        Also records for ``take_out`` whether the host's member is the leader of several voting members.
+        """
         if self.stops_member:
             state = self.context.etcd.inspect()
             member = state.at(peer_url(self.host))
@@ -79,7 +82,7 @@ class HostRestart:
             self._is_leader = member == state.leader and len(state.voting_members) > 1
         if self.is_master and self.policy.needs_all_others:
             return self._refuse_unready_masters()
-        # Under any policy, the load balancers refuse to disable the last of their masters that is up.
+        # The last master that is up needs no check here: backends.disable refuses to disable it.
         return None
 
     def guard(self) -> None:
@@ -99,13 +102,18 @@ class HostRestart:
             )
 
     def take_out(self) -> bool:
-        """Guard, and take the host out of service; return whether it is disabled, which the only backend is not."""
+        """Wait until the host may stop, move etcd's leadership if needed, and disable it in the load balancers.
+
+        Returns whether the host was disabled. It is not disabled if it is no master, or if it is the only backend. If
+        the API does not answer without the host, the host is enabled again and the error is raised.
+        """
         self.guard()
         if self.moves_leader and self._is_leader:
             MOVE_ETCD_LEADER.apply(self.context, [self.host])
         if not self.is_master:
             return False
 
+        # First enable the masters that an earlier step or run left disabled.
         self.recover()
         self._disabled_in = backends.disable(self.context, self.host)
         if not self._disabled_in:
@@ -118,7 +126,11 @@ class HostRestart:
         return True
 
     def finish(self, action: Callable[[], None], remedy: Remedy | None = None) -> Failures:
-        """Call ``action`` on the host that is out of service, verify the host, and put it back."""
+        """Call ``action`` while the host is out of service, verify the host, and put it back into service.
+
+        ``remedy`` may handle an error of the action or the verification, and returns the failures to report. After an
+        unhandled error the host stays disabled, and the raised error names the load balancers concerned.
+        """
         try:
             failures = self._act(action, remedy)
         except ScalerError as error:
@@ -166,7 +178,9 @@ class HostRestart:
 
     def _act(self, action: Callable[[], None], remedy: Remedy | None) -> Failures:
         """Call ``action`` and verify the host; an error of either goes to ``remedy``, or is raised without one."""
-        error = catch_error(action) or catch_error(self.verify)
+        error = catch_error(action)
+        if not error:
+            error = catch_error(self.verify)
         if error is None:
             return {}
         if remedy is None:

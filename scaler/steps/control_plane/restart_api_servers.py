@@ -38,7 +38,7 @@ class ApiServersRestarted(FixedDescription):
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Restart the API servers that run with another list."""
+        """Point the API server of each staying master at the staying etcd members, with a restart if needed."""
         leaving = [host for host in hosts if context.plan.removes(host)]
         forget_removed(context, leaving)
         enable_ready_masters(context, excluding=leaving)
@@ -47,7 +47,7 @@ class ApiServersRestarted(FixedDescription):
         staying_members = [member for member in context.etcd.members() if leaving_urls.isdisjoint(member.peer_urls)]
         staying_masters = without(context.masters, {host.name for host in leaving})
         for master in staying_masters:
-            _set_etcd_servers(context, master, client_urls(staying_members, master))
+            _set_etcd_servers(context, master, client_urls(staying_members, first=master))
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -61,12 +61,15 @@ class ApiServersRestarted(FixedDescription):
 
 
 def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> None:
-    """Give the API server on ``master`` the members ``urls``; restart it if it runs with others."""
+    """Set ``--etcd-servers`` of ``master`` to ``urls``, and restart its API server if that changes the list.
+
+    The only backend of the load balancers is not restarted: the operator is told to restart it later.
+    """
     installer = context.installer.masters
     play = partial(_play_on, context, master)
     running_urls = running.read_flags(context.ssh, master).etcd_servers
     if set(running_urls) == set(urls):
-        # Its files may have another list, which the next restart would use.
+        # No restart is needed. Only make sure that the files on the host have the running list too.
         installer.keep_etcd_servers(context.ssh, play, master, running_urls)
         return
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 LISTEN_SECONDS = 20.0
 # etcd ignores what follows the question mark, and its members never send it: it identifies scaler's requests.
-_REACH = "/version?scaler"
+_PROBE_PATH = "/version?scaler"
 
 
 class MasterStaged:
@@ -43,11 +43,12 @@ class MasterStaged:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
+        # The empty list means that no unit is started.
         failures = install_hosts(context, hosts, run=[], staging=True)
-        # New members are tested from each other too, and from those that an earlier run promoted.
+        # The members include the plan's joining hosts, which the inventory does not list yet.
         joining = without(context.plan.joining, failures) if _gets_member(context) else []
-        by_name = {host.name: host for host in (*context.cluster.etcd, *joining)}
-        members = list(by_name.values())
+        members_by_name = {host.name: host for host in (*context.cluster.etcd, *joining)}
+        members = list(members_by_name.values())
         running_members = without(members, {host.name for host in hosts})
 
         def test(host: Host) -> None:
@@ -85,15 +86,16 @@ def _must_have_all_names(context: StepContext, host: Host) -> None:
 def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host]) -> bool:
     """Connect to each member's client and peer port with the certificates that the host will use there.
 
-    Returns whether a member has a valid certificate that OpenSSL refuses.
+    Raises StepError if a connection fails. Returns whether a member's certificate had to be pinned, which is needed
+    for a valid certificate that OpenSSL refuses.
     """
-    tls = context.installer.masters.etcd_tls
+    tls_files = context.installer.masters.etcd_tls
     requests: list[https.Request] = []
     for member in members:
         if _gets_member(context):
-            requests.append(https.Request(address=member.address, port=2380, path="/members", **tls(peer=True)))
+            requests.append(https.Request(address=member.address, port=2380, path="/members", **tls_files(peer=True)))
         if context.plan.adds_to == "masters":
-            requests.append(https.Request(address=member.address, port=2379, path="/health", **tls(peer=False)))
+            requests.append(https.Request(address=member.address, port=2379, path="/health", **tls_files(peer=False)))
     responses = https.send(context.ssh, host, requests)
     for request, response in zip(requests, responses, strict=True):
         if response.error:
@@ -104,24 +106,25 @@ def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host
     return any(response.pinned for response in responses)
 
 
-def _must_be_reached_by_members(context: StepContext, host: Host, others: Sequence[Host], *, pin: bool) -> None:
+def _must_be_reached_by_members(context: StepContext, host: Host, members: Sequence[Host], *, pin: bool) -> None:
     """Listen on etcd's ports of the new host and connect from each member's host, to detect one-way firewalls.
 
     With ``pin``, the listener accepts the members' certificates although OpenSSL refuses them.
     """
     if not _gets_member(context):
         return
-    files = context.installer.masters.etcd_tls(peer=True)
-    pinned = https.client_certificates(context.ssh, host, others, files) if pin else []
+    tls_files = context.installer.masters.etcd_tls(peer=True)
+    pinned = https.client_certificates(context.ssh, host, members, tls_files) if pin else []
     if _runs_etcd(context, host):
-        # A learner that an earlier run started listens there itself; on its client port only when it has caught up.
-        results = on_each(others, lambda other: _why_unreached(context, other, host, ports=(2380,)))
+        # An earlier run has started the learner, so no listener is needed. Test only the peer port: a learner
+        # answers on its client port only after it has caught up.
+        results = on_each(members, lambda member: _why_unreached(context, member, host, ports=(2380,)))
     else:
         ports = (2379, 2380)
-        listen = partial(https.listen, context.ssh, host, ports, files=files, path=_REACH, pinned=pinned)
+        listen = partial(https.listen, context.ssh, host, ports, files=tls_files, path=_PROBE_PATH, pinned=pinned)
         with Threads(1) as pool:
-            listener = pool.submit(listen, clients=len(others), seconds=LISTEN_SECONDS)
-            results = on_each(others, lambda other: _why_unreached(context, other, host, ports))
+            listener = pool.submit(listen, clients=len(members), seconds=LISTEN_SECONDS)
+            results = on_each(members, lambda member: _why_unreached(context, member, host, ports))
             listener.result()
     for name, why in results.items():
         if why:
@@ -138,14 +141,14 @@ def _runs_etcd(context: StepContext, host: Host) -> bool:
     return state in {"SubState=running", "SubState=start"}
 
 
-def _why_unreached(context: StepContext, other: Host, host: Host, ports: Sequence[int]) -> str:
-    """Connect from ``other`` to each port until it answers; return the last error if one does not."""
+def _why_unreached(context: StepContext, source: Host, target: Host, ports: Sequence[int]) -> str:
+    """Connect from ``source`` to the ``ports`` of ``target``, with retries; return the error, or an empty string."""
 
     def connect(port: int) -> str:
         """Send one request to ``port`` of the new host; return the error, if any."""
         files = context.installer.masters.etcd_tls(peer=True)
-        request = https.Request(address=host.address, port=port, path=_REACH, **files)
-        return https.send(context.ssh, other, [request], seconds=3)[0].error
+        request = https.Request(address=target.address, port=port, path=_PROBE_PATH, **files)
+        return https.send(context.ssh, source, [request], seconds=3)[0].error
 
     for port in ports:
         if why := wait_while(context.clock, partial(connect, port), timeout=LISTEN_SECONDS / 2, every=0.5):

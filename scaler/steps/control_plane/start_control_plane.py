@@ -37,11 +37,12 @@ class ControlPlaneStarted(FixedDescription, NoUndo):
     )
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Start the units that do not run, and wait for them; an API server that runs correctly is not restarted."""
+        """Start the control plane on ``hosts``, and add them to the run's masters in service."""
         backend_addresses: set[str] = set()
         for backends in read_backends(context).values():
             backend_addresses |= {backend.address for backend in backends}
-        # After an earlier run, a host may already be a load balancer backend when its API server needs a restart.
+        # An earlier run may have made a host a backend already. Its API server may restart now, so such hosts are
+        # disabled in the load balancers and started one at a time.
         serving = [host for host in hosts if host.address in backend_addresses]
         _add_masters(context, serving)
         failures: Failures = {}
@@ -61,9 +62,12 @@ def _add_masters(context: StepContext, hosts: Sequence[Host]) -> None:
 
 
 def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Balancer]) -> Failures:
-    """Start the control planes of ``hosts`` in parallel; a ready one is enabled in the load balancers again."""
+    """Start and verify the control planes of ``hosts`` in parallel; return each host's failure.
+
+    ``disabled_in`` are the load balancers in which a host is enabled again once its API server is ready.
+    """
     members = context.etcd.members()
-    etcd_servers = {host.name: client_urls(members, host) for host in hosts}
+    etcd_servers = {host.name: client_urls(members, first=host) for host in hosts}
     units = [APISERVER, *CONTROLLERS]
     if context.own_etcd:
         units.insert(0, ETCD_UNIT)

@@ -43,6 +43,7 @@ class ApiserverValidated(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the API servers and test them, in parallel."""
+        # Meanwhile, send a node's binaries and images to the masters that will also be nodes.
         new_nodes = [host for host in hosts if _becomes_node(context, host)]
         send_ahead.start_for_nodes(context, new_nodes)
         etcd_servers = {host.name: other_members(context, host) for host in hosts}
@@ -55,11 +56,11 @@ class ApiserverValidated(FixedDescription):
             _must_be_reachable(context, host, without(context.plan.joining, failures))
             must_read_and_write(context, host)
             if context.own_etcd:
-                # It starts again with its own member in --etcd-servers.
+                # A later step starts the API server again, with the local etcd member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)
 
         failures |= failures_on(without(hosts, failures), test)
-        # No host serves files once it is a member of etcd.
+        # Wait for the transfers now: a host must not serve files to others once it is a member of etcd.
         send_ahead.finish(context, hosts)
         return failures
 
@@ -72,6 +73,7 @@ class ApiserverValidated(FixedDescription):
 
 
 def _becomes_node(context: StepContext, host: Host) -> bool:
+    """Return whether the plan has a step that makes ``host`` a Kubernetes node."""
     return host.name in context.plan.hosts_of("adds-node")
 
 

@@ -88,7 +88,7 @@ def client_url(host: Host) -> str:
 
 
 def quorum_members(state: EtcdState, ours: Collection[int]) -> list[quorum.MemberHealth]:
-    """Return the members in the form that the quorum calculation needs."""
+    """Return the members as input for the quorum calculation; ``ours`` are the IDs of those that scaler added."""
     return [
         quorum.MemberHealth(
             member.called, voter=not member.learner, healthy=member.id in state.healthy, ours=member.id in ours
@@ -100,7 +100,7 @@ def quorum_members(state: EtcdState, ours: Collection[int]) -> list[quorum.Membe
 def refuse_add(state: EtcdState, ours: Collection[int]) -> EtcdRefusal | None:
     """Return why no member may be added now, or None; ``ours`` are the IDs of the members that scaler added."""
     members = quorum_members(state, ours)
-    why = quorum.refusal(members, quorum.MemberChange("add", "new"))
+    why = quorum.refusal(members, quorum.MemberChange(verb="add", name="new"))
     return _quorum_refusal(members, why) or _health_refusal(state, state.voting_members) or _size_refusal(state)
 
 
@@ -121,7 +121,10 @@ def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
 
 
 def quota_of(state: EtcdState, member: Member) -> int:
-    """Return a member's quota in bytes: as it reports it, else as the inventory has it. A negative one is no limit."""
+    """Return a member's quota in bytes; a negative quota means no limit.
+
+    The quota that the member reports comes first, then the inventory's quota, then etcd's default.
+    """
     return state.status[member.id].quota or state.quota or QUOTA_BYTES
 
 
@@ -136,7 +139,7 @@ def largest_quota(quotas: Iterable[int]) -> int:
 
 
 def with_quotas(etcd: Etcd, state: EtcdState) -> EtcdState:
-    """Return ``state`` with the quotas of members before etcd 3.6, whose status has none."""
+    """Return a copy of ``state`` with the missing quotas filled in: before etcd 3.6, a status has no quota."""
     statuses = dict(state.status)
     for member in state.members:
         status = statuses.get(member.id)
@@ -167,16 +170,17 @@ def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[st
 
 
 def _quorum_refusal(members: Collection[quorum.MemberHealth], text: str) -> EtcdRefusal | None:
-    """Return the ``text`` of a refusal by the quorum calculation with its kind of reason; None for an empty text."""
+    """Classify ``text``, a refusal of the quorum calculation, by its cause; return None if the text is empty."""
     if not text:
         return None
     if quorum.why_lost(members):
         return EtcdRefusal(Reason.NO_QUORUM, text)
-    return EtcdRefusal(Reason.LEARNER if quorum.why_foreign(members) else Reason.UNHEALTHY, text)
+    has_foreign_learner = bool(quorum.why_foreign(members))
+    return EtcdRefusal(Reason.LEARNER if has_foreign_learner else Reason.UNHEALTHY, text)
 
 
 def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal | None:
-    """Return which of ``voters`` has an alarm or lags behind, or that there is no leader; None if all is healthy."""
+    """Return a refusal if one of ``voters`` has an alarm or lags behind, or if etcd has no leader; else None."""
     ignored_ids = {member.id for member in state.members if member not in voters}
     alarms = [alarm for alarm in state.alarms if alarm.member not in ignored_ids]
     if alarms:
@@ -184,8 +188,8 @@ def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal |
         return EtcdRefusal(Reason.ALARM, refusal.text, refusal.hint)
     if state.leader is None:
         return EtcdRefusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
-    applied = [state.status[member.id].applied for member in voters]
-    lag = max(applied) - min(applied)
+    applied_indexes = [state.status[member.id].applied for member in voters]
+    lag = max(applied_indexes) - min(applied_indexes)
     if lag > quorum.MAX_LAG:
         return EtcdRefusal(Reason.UNHEALTHY, f"a voting member lags {lag} entries behind")
     return None
@@ -200,14 +204,14 @@ def wait_until_stable(
     going: Collection[str] | None = None,
     timeout: float = TIMEOUT_SECONDS,
 ) -> EtcdState:
-    """Poll etcd until its members could be changed for ``hold`` seconds without a break or a new term.
+    """Wait until etcd has been healthy, without an election, for ``hold`` seconds; return its last state.
 
-    Returns the last state. For a removal, ``going`` are the peer URLs of the leaving members; errors of these members
-    alone do not count. Raises UnstableError if etcd is not stable within ``timeout``, or at once if waiting cannot
-    help. If a host refuses the login, that error is raised.
+    ``ours`` are the IDs of the members that scaler added. For a removal, ``going`` are the peer URLs of the leaving
+    members, which may be unhealthy. Raises UnstableError after ``timeout``, or at once if waiting cannot help. If a
+    host refuses the login, that error is raised.
     """
     watch = _StabilityWatch(etcd, clock, ours, hold=hold, going=going, timeout=timeout)
-    # The watch pauses by itself.
+    # every=0, because watch.poll sleeps between its reads.
     if refusal := wait_while(clock, watch.poll, timeout=timeout + hold, every=0):
         raise _unstable_error(refusal, going)
     return watch.stable_samples[-1].state
@@ -244,7 +248,10 @@ class _StabilityWatch:
         self.stable_samples: list[_Sample] = []
 
     def poll(self) -> EtcdRefusal | None:
-        """Read etcd after a pause; return None once it has been stable for long enough."""
+        """Read etcd after a pause; return why it is not stable yet, or None once it has been for long enough.
+
+        Raises UnstableError for a refusal that is permanent or comes after the deadline.
+        """
         self._clock.sleep(self._pause_seconds)
         began = self._clock.monotonic()
         result = _inspect(self._etcd, self._own_ids, self._leaving_urls)
@@ -265,7 +272,8 @@ class _StabilityWatch:
         read_seconds = now - began
         last_pause = max(missing_seconds - read_seconds, _SHORTEST_PAUSE)
         self._pause_seconds = min(EVERY_SECONDS, last_pause)
-        # This is reported only at the timeout. Only elections keep a healthy etcd from being stable for that long.
+        # etcd is healthy, but not yet for long enough. The user sees this text only if that is still so at the
+        # timeout, which means that elections kept restarting the count.
         return EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
     def _record(self, sample: _Sample) -> float:
@@ -299,25 +307,32 @@ def _unstable_error(refused: EtcdRefusal, going: Collection[str] | None) -> Unst
     )
 
 
-def _inspect(etcd: Etcd, ours: Collection[int], going: Collection[str] | None) -> EtcdState | EtcdRefusal:
-    """Return why no member may be changed now, or else the state of etcd."""
+def _inspect(
+    etcd: Etcd, own_member_ids: Collection[int], leaving_urls: Collection[str] | None
+) -> EtcdState | EtcdRefusal:
+    """Read etcd; return its state if the members may be changed now, or else the refusal.
+
+    The change is an addition if ``leaving_urls`` is None, and otherwise a removal. Errors of the SSH login are raised.
+    """
     try:
         state = etcd.inspect()
     except (HostKeyError, LoginError, SudoError):
         raise
     except ScalerError as e:
         return EtcdRefusal(Reason.UNKNOWN, e.message, e.hint)
-    # Only a removal has the peer URLs of leaving members.
-    if going is None:
-        return refuse_add(with_quotas(etcd, state), ours) or state
-    return refuse_removal(state, ours, going) or state
+    if leaving_urls is None:
+        refusal = refuse_add(with_quotas(etcd, state), own_member_ids)
+    else:
+        refusal = refuse_removal(state, own_member_ids, leaving_urls)
+    return refusal or state
 
 
 def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 0.25) -> str:
-    """Repeat ``attempt`` until it returns no reason; return the last reason, which is empty on success.
+    """Repeat ``attempt`` until it succeeds or the time is up; return its last result.
 
-    Only a StepError ends it early. After any other error, a request was refused for now or its response was lost: each
-    attempt must read from etcd what is still to do.
+    ``attempt`` returns why it has not succeeded, or an empty string on success. A StepError is raised at once. Any
+    other ScalerError counts as a failed attempt. Its request may still have reached etcd, so each attempt must read
+    from etcd what is left to do.
     """
 
     def reason() -> str:
@@ -332,13 +347,17 @@ def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every:
 
 
 def time_two_voters(context: StepContext) -> None:
-    """After a change of members, measure for how long etcd has two voting members, and so tolerates no failure."""
+    """Measure how long etcd has exactly two voting members, and so tolerates no failure.
+
+    Call this after each change of members. It records the period that the previous change began, if any, and begins a
+    new period if etcd has two voting members now.
+    """
     now = context.clock.monotonic()
-    since = context[_TWO_VOTERS_AT]
-    if since is not None:
-        context.measures["two_voters_seconds"] = round(now - since, 1)
-    voters = sum(not member.learner for member in context.etcd.members())
-    context[_TWO_VOTERS_AT] = now if voters == 2 else None  # noqa: PLR2004 - two
+    period_start = context[_TWO_VOTERS_AT]
+    if period_start is not None:
+        context.measures["two_voters_seconds"] = round(now - period_start, 1)
+    voter_count = sum(not member.learner for member in context.etcd.members())
+    context[_TWO_VOTERS_AT] = now if voter_count == 2 else None  # noqa: PLR2004 - two
 
 
 def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) -> None:
@@ -387,7 +406,7 @@ class WaitForEtcd(FixedDescription, NoUndo):
         hold = 1.0 if seconds_since_check < FRESH_SECONDS else HOLD_SECONDS
         leaving_urls = [peer_url(host) for host in hosts if context.plan.removes(host)]
         wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold, going=leaving_urls or None)
-        # The members change next, so the check of the plan does not count again.
+        # Forget the check made during planning: the members change next, so a later wait needs the full time.
         context[STABLE_AT] = float("-inf")
         return {}
 

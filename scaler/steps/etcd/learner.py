@@ -66,12 +66,16 @@ class AddLearner(FixedDescription):
     description = ("Add the host to etcd as a learner, and record its ID in the journal.",)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Add the learner, unless a run of scaler already did; after an error, the member list shows the result."""
+        """Add each host to etcd as a learner unless it is a member already, and record its ``initial-cluster``.
+
+        Raises GuardError if the host has a learner that scaler did not add.
+        """
         for host in hosts:
             url = peer_url(host)
             member = _find_member(context, url)
             if member is None:
                 context.note({"intent": "member add --learner", "peer_url": url})
+                # Record the URL before the request, which may take effect even if it fails.
                 context[_REQUESTED_PEER_URLS].add(url)
                 member = _add_learner(context, url)
             elif member.learner and member.id not in context.own_members:
@@ -100,10 +104,10 @@ class AddLearner(FixedDescription):
 
 
 def initial_cluster(members: tuple[Member, ...], name: str, peer_url: str) -> str:
-    """Return etcd's ``initial-cluster`` for the new member, from the member list after ``member add``.
+    """Return etcd's ``initial-cluster`` setting for the new member with ``name`` and ``peer_url``.
 
-    It has every peer URL of every member that has started, and that of the new member with its name, which the member
-    list does not have yet.
+    The setting lists the members that have started, and then the new member. In ``members``, only a member that has
+    started has a name.
     """
     entries = []
     for member in members:
@@ -171,7 +175,7 @@ class StartLearner(NoUndo):
         return [f"Start etcd, and wait up to {scaled(START_SECONDS):g} s until the learner is listed as started."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Write etcd's configuration, start the unit, and wait for the member's name."""
+        """Configure and start etcd on each host, and wait until etcd lists the member as started."""
         for host in hosts:
             _set_start_timeout(context, host, unlimited=True)
             if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_SECONDS):

@@ -60,9 +60,11 @@ class WaitForLearner(NoUndo):
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Take samples until it is close, as long as it makes progress; a new leader is recorded and compared with."""
+        """Wait until each learner has caught up with the leader, then restore systemd's start timeout for etcd."""
         for host in hosts:
-            wait_while(context.clock, _CatchUp(context, host).is_behind, timeout=math.inf, every=EVERY)
+            catch_up = _CatchUp(context, host)
+            # No timeout is needed: is_behind raises StepError when the learner stops making progress.
+            wait_while(context.clock, catch_up.is_behind, timeout=math.inf, every=EVERY)
             restore_start_timeout(context, host)
         return {}
 
@@ -88,16 +90,16 @@ class _CatchUp:
         self._host = host
         self._url = health.peer_url(host)
         # When the learner last applied entries or wrote data.
-        self._progress_at = context.clock.monotonic()
+        self._last_progress_at = context.clock.monotonic()
         self._written_bytes = 0
         # Extra time without progress, in which the learner loads its database.
         self._loading_seconds = 0
         # The learner's applied index, and the leader's index and term; -1 before the first sample.
-        self._applied = -1
+        self._applied_index = -1
         self._leader_index = -1
         self._term = -1
         # In how many samples in a row the learner was close to the leader.
-        self._close_samples = 0
+        self._caught_up_streak = 0
 
     def is_behind(self) -> bool:
         """Take a sample, and return whether more are needed; raises StepError if the learner makes no progress."""
@@ -106,32 +108,36 @@ class _CatchUp:
         except StepError:
             raise
         except ScalerError as e:
-            self._close_samples = 0
+            self._caught_up_streak = 0
             why = e.message
-        stall = self._context.cluster.settings.etcd_stall_seconds + self._loading_seconds
-        if self._context.clock.monotonic() - self._progress_at > stall:
+        stall_limit = self._context.cluster.settings.etcd_stall_seconds + self._loading_seconds
+        if self._context.clock.monotonic() - self._last_progress_at > stall_limit:
             raise StepError(
-                f"{self._host.name}: its learner makes no progress for {stall} s: {why}"
+                f"{self._host.name}: its learner makes no progress for {stall_limit} s: {why}"
                 + log_excerpt(self._context, self._host, ETCD_UNIT)
             )
-        return self._close_samples < SAMPLES
+        return self._caught_up_streak < SAMPLES
 
     def _sample(self, state: EtcdState) -> str:
-        """Compare the learner with the leader in ``state``; return why it has not caught up."""
+        """Compare the learner with the leader, and update the count of samples in a row in which it was caught up.
+
+        Returns the learner's situation as text, for the error that is raised if it stalls.
+        """
         member = state.at(self._url)
         if member is None:
             raise StepError(f"{self._host.name}: its learner is no longer in etcd's list")
         if not member.learner:
-            self._close_samples = SAMPLES
+            # The member is already promoted, so no more samples are needed.
+            self._caught_up_streak = SAMPLES
             return ""
         leader = state.leader
         if leader is None:
-            self._close_samples = 0
+            self._caught_up_streak = 0
             return "etcd has no leader"
         leader_status = state.status[leader.id]
         learner_status = state.status.get(member.id)
         if learner_status is None:
-            self._close_samples = 0
+            self._caught_up_streak = 0
             self._track_disk_writes(leader_status.db_size)
             return "the learner does not answer"
         self._track_term(leader, leader_status.header.raft_term)
@@ -149,17 +155,18 @@ class _CatchUp:
 
     def _track_lag(self, leader_index: int, applied_index: int) -> int:
         """Record the learner's progress, and whether it is close to the leader; return how many entries it lacks."""
-        if applied_index > self._applied:
-            self._applied = applied_index
-            self._progress_at = self._context.clock.monotonic()
+        if applied_index > self._applied_index:
+            self._applied_index = applied_index
+            self._last_progress_at = self._context.clock.monotonic()
         is_first_sample = self._leader_index < 0
         entries_per_second = 0 if is_first_sample else (leader_index - self._leader_index) / EVERY
         self._leader_index = leader_index
         lag = leader_index - applied_index
+        # On a busy cluster, a lag of one second's writes still counts as caught up.
         if lag <= max(MAX_LAG, entries_per_second):
-            self._close_samples += 1
+            self._caught_up_streak += 1
         else:
-            self._close_samples = 0
+            self._caught_up_streak = 0
         return lag
 
     def _track_disk_writes(self, database_bytes: int) -> None:
@@ -169,7 +176,7 @@ class _CatchUp:
         # Only a new maximum is progress: an etcd that crashes and starts again and again makes none.
         if self._written_bytes < written <= plausible_bytes:
             self._written_bytes = written
-            self._progress_at = self._context.clock.monotonic()
+            self._last_progress_at = self._context.clock.monotonic()
             # etcd writes nothing while it loads the database that it has received.
             self._loading_seconds = scaled_int(seconds_for(min(written, database_bytes), base=0))
             self._context.say(f"{self._host.name}: etcd has stored {written / 1e6:.0f} MB")
@@ -208,14 +215,14 @@ class PromoteMember(FixedDescription, NoUndo):
 
 
 def _promote(context: StepContext, url: str) -> str:
-    """Request the promotion of the learner at ``url``; return an empty string once it is a voting member."""
+    """Make one attempt to promote the learner at ``url``; return why it does not vote yet, or an empty string."""
     state = context.etcd.inspect()
     member = state.at(url)
     if member is None:
         raise StepError(f"the learner at {url} is no longer in etcd's list")
     if not member.learner:
-        learner = any(status.learner for status in context.etcd.status([member]).values())
-        return "it still reports itself as a learner" if learner else ""
+        reports_as_learner = any(status.learner for status in context.etcd.status([member]).values())
+        return "it still reports itself as a learner" if reports_as_learner else ""
     if state.leader is None:
         return "etcd has no leader now"
     if member.id not in state.status:
@@ -224,6 +231,7 @@ def _promote(context: StepContext, url: str) -> str:
     _must_have_room(health.with_quotas(context.etcd, state), member)
     context.note({"intent": "member promote", "member": member.hex})
     context.etcd.promote(member, state.leader)
+    # The caller's next attempt checks whether the promotion took effect.
     return "etcd accepted the request, but still lists a learner"
 
 

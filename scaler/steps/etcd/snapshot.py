@@ -32,23 +32,28 @@ def save(
     *,
     before_upgrade_from: str = "",
 ) -> SnapshotStatus:
-    """Save a snapshot with its record; raises StepError, and keeps no file, if it is older than etcd was before."""
+    """Save a snapshot of etcd to ``target``, and write a record that describes it.
+
+    If the snapshot's revision is older than etcd's revision just before, the file is deleted and StepError is raised.
+    """
     statuses = etcd.status(etcd.members()).values()
-    newest = max(statuses, key=lambda status: status.header.revision, default=MemberStatus())
+    newest_status = max(statuses, key=lambda status: status.header.revision, default=MemberStatus())
     try:
         saved = etcd.snapshot(target, progress)
     except BaseException:
         target.unlink(missing_ok=True)
         raise
-    if saved.revision < newest.header.revision:
+    if saved.revision < newest_status.header.revision:
         target.unlink()
-        raise StepError(f"the snapshot has revision {saved.revision}, etcd was at {newest.header.revision} before it")
+        raise StepError(
+            f"the snapshot has revision {saved.revision}, etcd was at {newest_status.header.revision} before it"
+        )
     record = snapshots.SnapshotRecord(
         cluster=cluster,
-        cluster_id=f"{newest.header.cluster_id:x}",
+        cluster_id=f"{newest_status.header.cluster_id:x}",
         uid=snapshots.uid_in(target),
         revision=saved.revision,
-        etcd_version=newest.version,
+        etcd_version=newest_status.version,
         taken=now,
         sha256=sha256(target),
         before_upgrade_from=before_upgrade_from,
@@ -72,22 +77,28 @@ class SnapshotSaved(NoUndo):
         directory = context.snapshots
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
-        minors = _needed_versions(context)
+        old_versions = _needed_versions(context)
         saved = save(
-            context.etcd, context.cluster.name, target, context.clock.now(), context.say, before_upgrade_from=minors
+            context.etcd,
+            context.cluster.name,
+            target,
+            context.clock.now(),
+            context.say,
+            before_upgrade_from=old_versions,
         )
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
         if context.plan.kind.snapshot_versions:
-            # This snapshot is the only way back, so the result names it.
+            # The run changes versions, and this snapshot is the only way back, so the result names it.
             context.measures["snapshot"] = str(target)
         snapshots.rotate(directory.glob("etcd-*.db"), target, context.cluster.settings.etcd_snapshots)
         return {}
 
 
 def _needed_versions(context: StepContext) -> str:
-    """Return the versions that a restore of the run's snapshot needs; empty if the run does not leave them."""
+    """Return the versions that are needed to restore the run's snapshot; empty if the run changes no version."""
     if context.plan.kind.snapshot_versions is None:
         return ""
+    # snapshot_versions is the import path of the function that reads the versions.
     read_versions: Callable[[StepContext], str] = resolve_name(f"scaler.{context.plan.kind.snapshot_versions}")
     return read_versions(context)
 

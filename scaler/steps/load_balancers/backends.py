@@ -73,7 +73,10 @@ def reachable_balancers(context: StepContext, away: Collection[str] = ()) -> lis
 
 
 def read_backends(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
-    """Return the backends of each load balancer; those that are down are left out from now on."""
+    """Return the backends by load balancer, skipping the load balancers on the hosts named in ``away``.
+
+    A load balancer that turns out to be down is left out of the result and of the rest of the run.
+    """
     driver = driver_of(context)
     lb_clients = clients(context)
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
@@ -107,11 +110,13 @@ def _may_be_down(context: StepContext, balancer: Balancer, error: ScalerError) -
 
 
 def serving_balancers(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
-    """Return the load balancers to change now; raises an error if one that is left out has clients again.
+    """Return the load balancers that are not down, except those on the hosts named in ``away``.
 
-    If every worker has one, they are not read again.
+    Shared load balancers of an existing cluster are checked first: an error is raised if clients still depend on one
+    that is down. Load balancers that run on every worker are not checked.
     """
     if not driver_of(context).everywhere and not context.plan.creates_cluster:
+        # Reading adds the load balancers that are down to context.balancers_down.
         read_backends(context, away)
         must_have_no_clients(context, context.balancers_down)
     return reachable_balancers(context, away)
@@ -125,9 +130,10 @@ def leave_out(context: StepContext, errors: Mapping[str, ScalerError]) -> None:
 
 @contextmanager
 def unless_down(context: StepContext, balancer: Balancer, *, reloads: bool = False) -> Iterator[None]:
-    """Ignore an error of the block if ``balancer`` is down by then, and leave the load balancer out.
+    """Suppress an error of the ``with`` block if ``balancer`` turns out to be down; the run then skips it.
 
-    If the block ``reloads`` it, only a lost host counts: a configuration that stops one would stop the next one too.
+    ``reloads`` means that the block loads a new configuration. The error is then suppressed only if the host is
+    unreachable: otherwise the configuration may have stopped this load balancer, and would stop the next one too.
     """
     try:
         yield
@@ -199,7 +205,7 @@ def must_serve(
 ) -> None:
     """Wait until ``masters`` are backends of the load balancer, and the API answers through the load balancer.
 
-    All must be up, except those known to be ``down``, and leaving ones: a broken API server is a reason to remove one.
+    Each master must be up, unless it is listed in ``down`` or the plan removes it.
     With ``exactly``, the load balancer must have no other backend.
     """
     driver = driver_of(context)
@@ -222,7 +228,10 @@ def must_serve(
 
 
 def _compare_backends(backends: Sequence[Backend], wanted: set[str], may_be_down: set[str]) -> str:
-    """Return which ``wanted`` addresses are down, or else which are missing or surplus; empty if none is."""
+    """Return a text on how ``backends`` differ from the ``wanted`` addresses; empty if they match.
+
+    Wanted backends that are down are reported first, except the addresses in ``may_be_down``.
+    """
     required = wanted - may_be_down
     down = []
     for backend in backends:
@@ -296,7 +305,10 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
 
 
 def _disable(context: StepContext, balancer: Balancer, master: Host) -> _Disabling:
-    """Disable ``master`` in one load balancer; raises StepError if its other backends are all down."""
+    """Disable ``master`` in one load balancer, provided that another backend is up or can be enabled.
+
+    Otherwise raises StepError, or returns ONLY_BACKEND if no other backend stays in the cluster.
+    """
     driver = driver_of(context)
     lb_clients = clients(context)
     backends = driver.serving(lb_clients, balancer)
@@ -313,6 +325,7 @@ def _disable(context: StepContext, balancer: Balancer, master: Host) -> _Disabli
 
 
 def _others_up(served: Sequence[Backend], master: Host) -> bool:
+    """Return whether a backend other than ``master`` is up."""
     return any(backend.up for backend in served if backend.address != master.address)
 
 
@@ -370,7 +383,7 @@ def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> 
 
 
 def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
-    """Remove the ``leaving`` masters from ``context.masters`` that an earlier run removed from all load balancers."""
+    """Drop a ``leaving`` master from ``context.masters`` if no load balancer has it as a backend any more."""
     driver = driver_of(context)
     lb_clients = clients(context)
     leaving_names = {host.name for host in leaving}
@@ -382,7 +395,7 @@ def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
     backend_addresses: set[str] = set()
     for result in results.values():
         if isinstance(result, ScalerError):
-            # This load balancer may still have them.
+            # A load balancer that cannot be read may still have the leaving masters.
             return
         backend_addresses.update(backend.address for backend in result)
     removed_names = {host.name for host in leaving if host.address not in backend_addresses}

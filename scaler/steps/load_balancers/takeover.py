@@ -25,7 +25,7 @@ LOOPBACK = "lo"
 
 
 def holds_vip(context: StepContext, host: Host) -> bool:
-    """Return whether new connections to the VIP arrive at ``host``."""
+    """Return whether ``host`` has the virtual IP address (VIP) on an interface other than loopback."""
     interface_by_address = interfaces(context.ssh, host)
     interface = interface_by_address.get(context.cluster.settings.vip or "")
     return interface is not None and interface != LOOPBACK
@@ -37,11 +37,14 @@ def other_balancers(context: StepContext, *names: str) -> list[Host]:
 
 
 def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) -> None:
-    """Raise an error unless clients use other load balancers than those that are ``down``."""
-    hosts = [host for host in context.cluster.loadbalancers if host.name in down]
-    if not hosts or context.cluster.settings.balancer_on_each_node:
+    """Wait until no client depends on the load balancers that are down; raises an error if clients still do.
+
+    ``down`` maps the name of each such load balancer to the error of the last contact.
+    """
+    down_hosts = [host for host in context.cluster.loadbalancers if host.name in down]
+    if not down_hosts or context.cluster.settings.balancer_on_each_node:
         return
-    names = ", ".join(host.name for host in hosts)
+    names = ", ".join(host.name for host in down_hosts)
     others = other_balancers(context, *down)
     any_unreachable = any(isinstance(cause, UnreachableError) for cause in down.values())
     error_type = UnreachableError if any_unreachable else StepError
@@ -51,11 +54,11 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
             f"no load balancer can be changed:{causes}",
             hint=f"repair {names}, or set up a new load balancer: scaler add-loadbalancer HOST",
         )
-    if why := wait_while(context.clock, lambda: _why_in_use(context, hosts, others), timeout=SECONDS, every=1.0):
-        keepalived = " while Keepalived runs on the others" if context.cluster.settings.vip else ""
+    if why := wait_while(context.clock, lambda: _why_in_use(context, down_hosts, others), timeout=SECONDS, every=1.0):
+        vip_advice = " while Keepalived runs on the others" if context.cluster.settings.vip else ""
         raise error_type(
             f"{names} cannot be left out of this change, since {why}; the last contact failed:{causes}",
-            hint=f"repair {names}, or power off {names}{keepalived}; then run the same command again",
+            hint=f"repair {names}, or power off {names}{vip_advice}; then run the same command again",
         )
 
 

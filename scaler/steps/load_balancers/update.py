@@ -50,7 +50,10 @@ class ValidateLoadBalancers(NoUndo):
         return [f"Let each load balancer ({settings.loadbalancer}) validate its new configuration; nothing is changed."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Validate on each load balancer; if every worker has the same one, only on the first that is reachable."""
+        """Validate the configuration with the new masters on each load balancer; raises StepError if it is invalid.
+
+        If every worker runs a load balancer, all have the same configuration, so the first reachable one is enough.
+        """
         driver = driver_of(context)
         balancers = serving_balancers(context)
         failures: Failures = {}
@@ -85,10 +88,11 @@ class UpdateLoadBalancers(NoUndo):
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
         if not context.plan.adds_to:
             # A repair adds no host, so there is nothing to restore.
-            set_backends(context, _outdated(context, context.masters), context.masters, [])
+            outdated_balancers = _outdated(context, context.masters)
+            set_backends(context, outdated_balancers, context.masters, former=[])
             return {}
-        former = without(context.masters, {host.name for host in hosts})
-        set_backends(context, serving_balancers(context), context.masters, former)
+        former_masters = without(context.masters, {host.name for host in hosts})
+        set_backends(context, serving_balancers(context), context.masters, former_masters)
         return {}
 
 
@@ -106,7 +110,10 @@ def _outdated(context: StepContext, masters: Sequence[Host], away: Collection[st
 def set_backends(
     context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host], former: Sequence[Host]
 ) -> None:
-    """Make ``masters`` the only backends of ``balancers``; if one fails, those already updated get ``former`` again."""
+    """Make ``masters`` the only backends of ``balancers``.
+
+    If an update fails, the load balancers changed so far get the ``former`` masters back, and StepError is raised.
+    """
     driver = driver_of(context)
     updated = []
     if driver.everywhere:
@@ -121,8 +128,8 @@ def set_backends(
                 must_serve(context, balancer, masters)
             must_answer(context)
     except ScalerError as e:
-        not_restored = _restore(context, updated, former)
-        raise StepError("\n".join([e.message, *not_restored]), hint=e.hint) from e
+        restore_errors = _restore(context, updated, former)
+        raise StepError("\n".join([e.message, *restore_errors]), hint=e.hint) from e
 
 
 def _names(hosts: Sequence[Host | Balancer]) -> str:
