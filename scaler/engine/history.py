@@ -95,6 +95,7 @@ class Run:
         elif event.kind == "run-ended":
             self.end = event
             if self.is_rollback:
+                # The last event of a rollback lists the hosts that it has undone.
                 self.undone.update(event.hosts)
 
     def _take_plan(self, event: Event) -> Event:
@@ -103,7 +104,8 @@ class Run:
             self.problem = f"{self.path} has no beginning"
             return event
         self.change = str(event.data.get("change") or "?")
-        self.kind = find_change(self.change, of_pools="wants" in event.data)
+        is_pool_plan = "wants" in event.data
+        self.kind = find_change(self.change, of_pools=is_pool_plan)
         try:
             plan = read_plan(event.data)
         except ValidationError as e:
@@ -125,6 +127,12 @@ class Run:
     def order(self) -> tuple[datetime, str]:
         """Return the sort key: the position among the cluster's runs or else the start time, then the name."""
         return (self.position or self.began or datetime.min.replace(tzinfo=UTC), self.name)
+
+    @property
+    def sort_time(self) -> datetime:
+        """Return the time by which the run is sorted among the cluster's runs."""
+        time, _name = self.order
+        return time
 
     @property
     def began(self) -> datetime | None:
@@ -169,6 +177,7 @@ class Run:
     @property
     def abandons(self) -> str:
         """Return the run that this run gives up; empty if none."""
+        # The plan of ``runs abandon`` has the effect "ends-run", and names the abandoned run in ``resumes``.
         return self.plan.resumes if self.plan and self.kind.effect == "ends-run" else ""
 
     @property
@@ -199,6 +208,7 @@ class Run:
             return set()
         if self.problem and self.end:
             # Events of steps may be missing, so only the result counts.
+            # The last event lists the hosts that succeeded.
             return set(self.hosts if self.status == "done" else self.end.hosts)
         planned_steps = defaultdict(list)
         for spec in self.plan.steps:
@@ -300,7 +310,11 @@ def _read_all(cluster: str) -> list[Run]:
 
 
 def _merge_copies(all_runs: Iterable[Run], copies: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
-    """Return one journal of each run, oldest first: this machine's own, unless only the copy has all events."""
+    """Return each run once, oldest first, updated from its entry in the index of shared journals.
+
+    A run may have both a local journal and a downloaded one in the directory ``copies``. The local journal is chosen,
+    unless the copy is more complete.
+    """
     chosen: dict[str, Run] = {}
     for run in all_runs:
         run.is_copy = run.path.parent == copies
@@ -367,7 +381,7 @@ class Chains:
     def __init__(self, all_runs: Iterable[Run] = ()) -> None:
         self.by_host: dict[str, list[Run]] = {}
         self.ended_by: dict[tuple[str, str], Run] = {}
-        self._hosts_of: dict[str, Collection[str]] = {}
+        self._hosts_by_run: dict[str, Collection[str]] = {}
         for run in all_runs:
             self.add(run)
 
@@ -376,15 +390,16 @@ class Chains:
 
         A host's chain is the list of the runs that left it incomplete.
         """
-        changed: set[str] = set()
+        affected_runs: set[str] = set()
         if run.plan is None:
-            return changed
+            return affected_runs
         planned_hosts = set(run.hosts)
-        self._hosts_of[run.name] = planned_hosts
-        # The plan of a run that resumes another or rolls it back has only the hosts that still need a change.
+        self._hosts_by_run[run.name] = planned_hosts
+        # The target is the run that this run resumes or rolls back. Its hosts are visited too, since the new plan
+        # omits the hosts that need no more changes.
         target = run.plan.resumes or run.plan.rolls_back
-        hosts_of_target = self._hosts_of.get(target, ())
-        for host in dict.fromkeys([*run.hosts, *hosts_of_target]):
+        target_hosts = self._hosts_by_run.get(target, ())
+        for host in dict.fromkeys([*run.hosts, *target_hosts]):
             old_chain = self.by_host.pop(host, [])
             last_name = old_chain[-1].name if old_chain else ""
             chain = old_chain.copy()
@@ -395,8 +410,8 @@ class Chains:
             if chain:
                 self.by_host[host] = chain
             if old_chain and len(chain) != len(old_chain):
-                changed.add(last_name)
-        return changed
+                affected_runs.add(last_name)
+        return affected_runs
 
 
 def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
@@ -416,12 +431,15 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
         abandoned = _with_same_goal(chain[-1].plan, host, chain)
         del chain[-len(abandoned) :]
     elif plan.keeps_in_place(host) and plan.kind.effect != "maintenance":
+        # The run neither adds, removes nor maintains the host, so it completes no earlier run.
         return
     elif host in plan.dead and host in run.finished:
+        # The dead host is removed, so nothing is left to finish on it.
         chain.clear()
     elif not planned or host in run.finished:
         _end_chain(chain, plan.kind)
     elif run.running or host in run.incomplete:
+        # A settled run is known to have been finished by a later run.
         if not run.settled:
             chain.append(run)
     else:
@@ -454,7 +472,10 @@ def _roll_back_chain(chain: list[Run], rollback: Run, host: str) -> None:
 
 
 def _end_chain(chain: list[Run], change: ChangeEntry) -> None:
-    """Remove the runs that a finished ``change`` completes; a reboot, for example, does not complete a removal."""
+    """Remove from ``chain``, a host's incomplete runs, the runs that the finished ``change`` completes.
+
+    Maintenance, like a reboot, completes only the latest runs of the same kind. Any other change completes all runs.
+    """
     if change.effect != "maintenance":
         chain.clear()
         return
@@ -525,7 +546,7 @@ class EarlierRuns:
         return names
 
     def committed(self) -> dict[str, str]:
-        """Return the hosts, with the reason, on which nothing may be undone before the cluster's state is checked."""
+        """Return, by host, why the steps of the earlier runs must not be undone; other hosts are left out."""
         reasons = {host: self._commit_reason(host) for host in self.runs}
         return {host: why for host, why in reasons.items() if why}
 
@@ -569,7 +590,10 @@ class EarlierRuns:
 
 
 def earlier_runs(plan: AnyPlan, earlier: Iterable[Run]) -> EarlierRuns:
-    """Return the ``earlier`` runs that a run of ``plan`` continues."""
+    """Return the ``earlier`` runs that a run of ``plan`` continues, and the steps of ``plan``, both by host.
+
+    A run is continued if it left a host of the plan incomplete, and had the same goal for that host.
+    """
     names = {host.name for host in plan.hosts}
     continued = {}
     planned = {}
@@ -595,22 +619,23 @@ class History:
 
     def __init__(self, all_runs: Sequence[Run]) -> None:
         self.runs = {run.name: run for run in all_runs}
-        followed = Chains(all_runs)
-        self._chains = followed.by_host
-        self._ended_by = followed.ended_by
+        host_chains = Chains(all_runs)
+        self._chains = host_chains.by_host
+        self._ended_by = host_chains.ended_by
         # The pairs of a run's name and a host that the run left incomplete.
         self._chained: set[tuple[str, str]] = set()
         for host, chain in self._chains.items():
             self._chained |= {(run.name, host) for run in chain}
-        # By host, the last run that changed it and the last one that finished it; by run, those that name it.
-        self._changed: dict[str, Run] = {}
-        self._finished: dict[str, Run] = {}
+        # The keys of these two are host names.
+        self._last_run_that_changed: dict[str, Run] = {}
+        self._last_run_that_finished: dict[str, Run] = {}
+        # By the name of a run, the later runs that resume it or roll it back.
         self._followers: dict[str, list[Run]] = defaultdict(list)
         for run in all_runs:
             self._index(run)
 
     def _index(self, run: Run) -> None:
-        """Record which run the next ``run`` resumes or rolls back, and which hosts it changed and finished."""
+        """Add ``run`` to the lookup tables: as a follower of the run that it resumes or rolls back, and by host."""
         if run.plan is None:
             return
         target = run.plan.rolls_back or run.plan.resumes
@@ -619,8 +644,8 @@ class History:
             return
         # If the journal is damaged, any host of its plan may have been changed.
         changed_hosts = run.hosts if run.problem else run.begun
-        self._changed |= dict.fromkeys(changed_hosts, run)
-        self._finished |= {host: run for host in run.finished if not run.plan.keeps_in_place(host)}
+        self._last_run_that_changed |= dict.fromkeys(changed_hosts, run)
+        self._last_run_that_finished |= {host: run for host in run.finished if not run.plan.keeps_in_place(host)}
 
     def changed_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run changed or rolled back, with the name of the later run.
@@ -635,7 +660,7 @@ class History:
         if (run.name, host) in self._chained:
             # The host is still incomplete, so the last run of its chain is responsible for it.
             return self._chains[host][-1]
-        last = self._changed.get(host, run)
+        last = self._last_run_that_changed.get(host, run)
         for follower in self._followers.get(run.name, ()):
             takes_over = not follower.is_rollback or follower.status == "done" or host in follower.undone
             if takes_over and follower.order > last.order:
@@ -657,7 +682,7 @@ class History:
 
     def finished_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run added or removed completely, with the name of the later run."""
-        last = {host: self._finished.get(host, run) for host in run.hosts}
+        last = {host: self._last_run_that_finished.get(host, run) for host in run.hosts}
         return {host: later.name for host, later in last.items() if later.order > run.order}
 
     def incomplete_hosts(self, run: Run) -> set[str]:
@@ -669,6 +694,7 @@ class History:
                 return set()
             # Without a readable plan, each host counts until a later run has finished it.
             return set(run.hosts) - self.finished_later(run).keys()
+        # A host's chain lists the runs that left it incomplete; the last of them is responsible.
         return {host for host in run.hosts if host in self._chains and self._chains[host][-1] is run}
 
     def busy_hosts(self, run: Run) -> set[str]:
@@ -683,7 +709,11 @@ class History:
         return any(run.has_changed(host) for run in self._chains[host])
 
     def is_unfinished(self, run: Run) -> bool:
-        """Return whether ``run`` left hosts incomplete, or may have: its journal has neither its hosts nor success."""
+        """Return whether ``run`` left hosts incomplete.
+
+        If a damaged journal does not name the hosts, the run counts as unfinished, unless it has succeeded, is still
+        running, or is settled (known to have been finished by a later run).
+        """
         hosts_are_unknown = run.plan is None and not run.hosts and not run.is_blank
         if hosts_are_unknown:
             return run.status not in {"done", "running"} and not run.settled

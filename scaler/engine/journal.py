@@ -26,7 +26,7 @@ _MB = 1024 * 1024
 RESERVED_BYTES = 256 * 1024
 # A larger journal is not read completely. Half of it is for the plan.
 MAX_BYTES = 16 * _MB
-_NO_RESERVING = {errno.ENODEV, errno.EINVAL, errno.EOPNOTSUPP, errno.ESPIPE}
+_CANNOT_RESERVE_ERRNOS = {errno.ENODEV, errno.EINVAL, errno.EOPNOTSUPP, errno.ESPIPE}
 
 
 def state_dir() -> Path:
@@ -153,11 +153,11 @@ class Journal:
     def __init__(self, cluster: str, run: str, operator: str = "") -> None:
         self._operator = operator
         self.recorded: list[Event] = []
-        # Without a writable directory for the cluster, this command does not hold the lock in it.
+        # Fail if the cluster's directory is not writable: the command could then not take the lock file in it.
         make_writable_dir(state_dir() / cluster)
         self.path = make_writable_dir(runs_dir(cluster)) / f"{run}.jsonl"
         self._descriptor = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-        self._length = 0
+        self._written_bytes = 0
         fcntl.flock(self._descriptor, fcntl.LOCK_EX)
         fsync_directory(self.path.parent)
 
@@ -182,7 +182,7 @@ class Journal:
         except OSError as e:
             # Half a line would make the rest of the journal unreadable.
             with contextlib.suppress(OSError):
-                os.lseek(self._descriptor, self._length, os.SEEK_SET)
+                os.lseek(self._descriptor, self._written_bytes, os.SEEK_SET)
             raise ScalerError(
                 f"the journal {self.path} cannot be written: {e.strerror}",
                 hint="the run stops before its next step; free some space, then run the same command again",
@@ -195,21 +195,21 @@ class Journal:
             count = os.write(self._descriptor, unwritten)
             unwritten = unwritten[count:]
         os.fsync(self._descriptor)
-        self._length += len(line)
+        self._written_bytes += len(line)
 
     def _reserve(self) -> None:
         """Reserve disk space for the events of the next step; raises OSError if the disk is full."""
         try:
-            os.posix_fallocate(self._descriptor, self._length, RESERVED_BYTES)
+            os.posix_fallocate(self._descriptor, self._written_bytes, RESERVED_BYTES)
         except OSError as e:
             # If the filesystem cannot reserve space, a full disk causes an error when a line is written.
-            if e.errno not in _NO_RESERVING:
+            if e.errno not in _CANNOT_RESERVE_ERRNOS:
                 raise
 
     def close(self) -> None:
         """Release the unused reserved space and close the file; delete the file of a run that did not start."""
         with contextlib.suppress(OSError):
-            os.ftruncate(self._descriptor, self._length)
-        if not self._length:
+            os.ftruncate(self._descriptor, self._written_bytes)
+        if not self._written_bytes:
             self.path.unlink(missing_ok=True)
         os.close(self._descriptor)

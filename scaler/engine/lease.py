@@ -45,12 +45,13 @@ class Lease:
         self._clock = clock
         self._cluster = cluster
         self._holder = holder
-        self._seconds = seconds
-        self._planned_at = planned_at
+        self._duration_seconds = seconds
+        self._planned_version = planned_at
         self._mutex = threading.Lock()
-        self._held: Held | None = None
-        self._write_was_sent = False
+        self._last_written: Held | None = None
+        self._tried_to_acquire = False
         self._why_lost = ""
+        # The time of the last renewal, by the monotonic clock and by the wall clock.
         self._renewed_at = (0.0, 0.0)
 
     def take(self, may_follow: Callable[[Held], bool]) -> None:
@@ -67,14 +68,19 @@ class Lease:
         )
 
     def _try_to_take(self, may_follow: Callable[[Held], bool]) -> None:
-        """Read the Lease, and write this run as its holder, unless another run holds it or has outdated the plan."""
+        """Read the Lease, and write this run as its holder.
+
+        Raises LockedError if another run holds it, unless ``may_follow`` confirms that this other run has ended.
+        Raises StalePlanError if the Lease has changed since planning started.
+        """
         current = lease.read(self._kube)
         # An earlier attempt may have succeeded although its response was lost.
         is_ours = current.held is not None and self._is_ours(current.held)
         if not is_ours:
             if current.held and not may_follow(current.held):
                 raise self._refusal(current.held)
-            if self._planned_at is not None and self._planned_at != current.version:
+            changed_since_planning = self._planned_version is not None and self._planned_version != current.version
+            if changed_since_planning:
                 raise StalePlanError(
                     f"another run changed cluster {self._cluster} after this one was planned",
                     hint="run the same command again; nothing was changed",
@@ -87,10 +93,10 @@ class Lease:
         Raises ScalerError if the Lease could not be written.
         """
         with self._mutex:
-            if self._held is None or self._why_lost:
+            if self._last_written is None or self._why_lost:
                 return
             try:
-                self._write(self._held.version)
+                self._write(self._last_written.version)
             except LeaseChangedError:
                 # Another run wrote the Lease, or this run did and the response was lost: read who holds it.
                 held = lease.inspect(self._kube)
@@ -102,15 +108,15 @@ class Lease:
 
     def must_hold(self) -> None:
         """Raise LockedError if another run holds the Lease, or if it expired because it could not be renewed."""
-        why = ""
+        renewal_failure = ""
         hint = "check that the API answers"
-        period = self._seconds / RENEWALS
+        period = self._duration_seconds / RENEWALS
         if self._age() > 2 * period:
             # The thread that renews the Lease has missed a turn.
             try:
                 self.renew()
             except ScalerError as e:
-                why = f": {e.message}"
+                renewal_failure = f": {e.message}"
                 if isinstance(e, EtcdFullError):
                     hint = e.hint
         if self._why_lost:
@@ -118,31 +124,41 @@ class Lease:
                 f"{self._why_lost}; aborting the run",
                 hint="check what the other run did, then run the same command again",
             )
-        if self._age() >= self._seconds:
+        if self._age() >= self._duration_seconds:
             raise LockedError(
                 f"the lease of cluster {self._cluster} could not be renewed for {self._age():.0f} s and has expired"
-                f"{why}; aborting the run",
+                f"{renewal_failure}; aborting the run",
                 hint=f"{hint}, then run the same command again",
             )
 
     def release(self) -> None:
         """Release the Lease if this run still holds it; raises UnreachableError if the API does not answer."""
         with self._mutex:
-            if not self._write_was_sent or self._why_lost:
+            if not self._tried_to_acquire or self._why_lost:
                 return
             for attempt in range(1, _RELEASE_ATTEMPTS + 1):
                 try:
-                    held = self._held or lease.inspect(self._kube)
-                    if held and self._is_ours(held):
-                        lease.free(self._kube, held)
-                except (LeaseChangedError, UnreachableError) as e:
-                    # Another run wrote the Lease, or this run did and the response was lost: read it again.
-                    if attempt == _RELEASE_ATTEMPTS and not isinstance(e, LeaseChangedError):
+                    self._free_if_ours()
+                except LeaseChangedError:
+                    # Another run wrote the Lease, or this run did and the response was lost.
+                    self._forget_last_write()
+                except UnreachableError:
+                    if attempt == _RELEASE_ATTEMPTS:
                         raise
-                    self._held = None
+                    self._forget_last_write()
                 else:
-                    self._held = None
                     return
+
+    def _free_if_ours(self) -> None:
+        """Free the Lease if this run is its holder, and stop renewing it."""
+        held = self._last_written or lease.inspect(self._kube)
+        if held and self._is_ours(held):
+            lease.free(self._kube, held)
+        self._forget_last_write()
+
+    def _forget_last_write(self) -> None:
+        """Drop the cached Lease, so that renewals stop and a further attempt to free it reads it from the cluster."""
+        self._last_written = None
 
     def _is_ours(self, held: Held) -> bool:
         """Return whether this run is the holder."""
@@ -150,10 +166,10 @@ class Lease:
 
     def _write(self, version: str) -> None:
         """Write this run as the holder if the Lease still has ``version``; its age counts from before the request."""
-        now = self._read_clocks()
-        self._write_was_sent = True
-        self._held = lease.write(self._kube, self._holder, self._seconds, self._clock.now(), version)
-        self._renewed_at = now
+        sent_at = self._read_clocks()
+        self._tried_to_acquire = True
+        self._last_written = lease.write(self._kube, self._holder, self._duration_seconds, self._clock.now(), version)
+        self._renewed_at = sent_at
 
     def _read_clocks(self) -> tuple[float, float]:
         """Return the seconds of the monotonic clock and of the wall clock."""

@@ -49,7 +49,10 @@ def predict(session: Connected, plan: AnyPlan) -> str:
 
 
 def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
-    """Try the test pods in a namespace like that of the ``run``; return a warning, or raise PreflightError."""
+    """Raise PreflightError if the cluster refuses the test pods that ``plan`` needs.
+
+    The pods are tried in a scratch namespace. Returns the warning from its clean-up; empty if there is none.
+    """
     needed = _needed_pods(session, plan)
     if needed is None:
         return ""
@@ -66,7 +69,7 @@ def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
         return ""
 
     try:
-        # The steps report what they could not test.
+        # The returned warning is dropped: the steps themselves report the tests that they could not run.
         _try_all(plan, needed, attempt, will_run=True)
     finally:
         warning = namespace.clean_up() if opened and namespace.temporary else ""
@@ -78,7 +81,11 @@ def _namespace(session: Connected, run: str) -> ScratchNamespace:
 
 
 def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: _Attempt, *, will_run: bool) -> str:
-    """Try the test pods of the drain, which no option skips, then those of the smoke tests; return a warning."""
+    """Submit the drain's test pod, then the pods of the smoke tests, each with ``attempt``.
+
+    Returns a warning, or an empty string. Raises PreflightError for a refusal that would stop the run.
+    ``will_run`` is false if the plan is only shown.
+    """
     drain_warning = ""
     caveat = ""
     if needed.drains:
@@ -139,17 +146,21 @@ def _needed_pods(session: Connected, plan: AnyPlan) -> admission.Needed | None:
     if plan.creates_cluster or plan.without_api:
         return None
     settings = session.cluster.settings
-    drains = bool(plan.batches("checks-pod-start"))
-    # One entry for each node that is tested: its taints.
-    joining: list[tuple[Taint, ...]] = []
+    # Before a drain, a step with this tag checks that the cluster can start a pod.
+    drain_needs_pod = any(spec.has("checks-pod-start") for spec in plan.steps)
+    taints_per_new_node: list[tuple[Taint, ...]] = []
     if isinstance(plan, Plan):
-        joining = _taints_of_joining_nodes(session, plan)
+        taints_per_new_node = _taints_of_joining_nodes(session, plan)
     elif isinstance(plan, PoolPlan) and plan.wants.verify:
-        new_nodes = (plan.wants.size or 0) - len(plan.wants.verify.before)
-        joining = [() for _ in range(max(new_nodes, 1))]
-    if not joining and not drains:
+        existing_nodes = plan.wants.verify.before
+        target_size = plan.wants.size or 0
+        # The plan asks for smoke tests, so try the pod of one node even if the pool does not grow.
+        new_node_count = max(target_size - len(existing_nodes), 1)
+        no_taints: tuple[Taint, ...] = ()
+        taints_per_new_node = [no_taints] * new_node_count
+    if not taints_per_new_node and not drain_needs_pod:
         return None
-    return admission.Needed(settings.verify_image, joining, drains)
+    return admission.Needed(settings.verify_image, joining=taints_per_new_node, drains=drain_needs_pod)
 
 
 def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint, ...]]:
@@ -160,7 +171,9 @@ def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint
     all_taints = []
     for name in largest_batch:
         taints = [startup_taint.TAINT, CORDON] if name in with_startup_taint else [CORDON]
-        pool_taints = labels_and_taints(session.cluster.settings.pools, plan.host(name).pool, None).taints
+        pool_taints = labels_and_taints(
+            session.cluster.settings.pools, plan.host(name).pool, failure_domain=None
+        ).taints
         taints += [Taint.model_validate(taint.model_dump()) for taint in pool_taints]
         all_taints.append(tuple(taints))
     return all_taints

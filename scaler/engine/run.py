@@ -75,46 +75,50 @@ class Engine:
         self._observers = list(observers)
         self.interrupts = interrupts or Interrupts()
         # Reentrant, since a signal may arrive while an event is being sent.
-        self._sending = threading.RLock()
-        self._failed: dict[str, str] = {}
+        self._send_lock = threading.RLock()
+        # By host: why it failed, why it was not rolled back, and the error that its step raised.
+        self._failed_hosts: dict[str, str] = {}
         self._not_undone: dict[str, str] = {}
         self._causes: dict[str, ScalerError] = {}
-        self._begun: list[StepSpec] = []
+        self._begun_steps: list[StepSpec] = []
         self._earlier_runs = before or EarlierRuns()
         self._committed = self._earlier_runs.committed()
-        # The hosts that passed a step which cannot be undone in this run, and those that a failure of another stopped.
+        # The hosts that passed an irreversible step in this run.
         self._newly_committed: set[str] = set()
-        self._stopped: set[str] = set()
-        self._seconds: dict[str, float] = {}
-        self._offset = self._clock_offset()
+        # The hosts that get no further steps because another host failed.
+        self._stopped_hosts: set[str] = set()
+        self._seconds_by_step: dict[str, float] = {}
+        self._accepted_clock_offset = self._clock_offset()
+        # The notice of a signal is delayed while another event is being sent.
         self._events_in_progress = 0
         self._delayed_notice = ""
-        self._roster: roster.Roster | None = None
+        self._reported_roster: roster.Roster | None = None
 
     def run(self) -> Outcome:
         """Run every step; the outcome has the failed hosts. An interruption undoes nothing and raises AbortedError."""
         plan = self._context.plan
         with self._reporting(plan, self._continuation_hint):
-            # The context's ``finish`` reports messages and facts even if no step runs.
-            self._report_for("", ())
+            # Until a step begins, messages belong to no step or host; ``context.finish`` may send some.
+            self._route_messages(step="", names=())
             try:
                 for spec in plan.steps:
                     if self.interrupts.count:
                         raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
-                    if not self._run_step(plan, spec):
+                    may_continue = self._run_step(plan, spec)
+                    if not may_continue:
                         break
             finally:
                 self._context.finish()
-        return self._finish(self._succeeded())
+        return self._finish(self._succeeded_hosts())
 
     def roll_back(self, plan: AnyPlan, begun: Mapping[str, Sequence[str]], keeps: Mapping[str, str]) -> Outcome:
         """Undo the steps that an earlier run has ``begun`` on each host, except on the hosts in ``keeps``.
 
         In the outcome, ``succeeded`` are the hosts on which all steps of the earlier run were undone.
         """
-        self._begun = []
+        self._begun_steps = []
         for name, started in begun.items():
-            self._begun += [StepSpec(step=step, hosts=(name,)) for step in started]
+            self._begun_steps += [StepSpec(step=step, hosts=(name,)) for step in started]
         self._committed = dict(keeps)
         with self._reporting(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:
@@ -123,13 +127,16 @@ class Engine:
                 self._check_clock()
                 self._undo(host)
         self._context.finish()
-        self._failed = dict(self._not_undone)
+        self._failed_hosts = dict(self._not_undone)
         rolled_back = tuple(host.name for host in plan.hosts if host.name not in self._not_undone)
         return self._finish(rolled_back)
 
     @contextmanager
     def _reporting(self, plan: AnyPlan, hint: Callable[[], str]) -> Iterator[None]:
-        """Send the first event, and the last one if an error ends the run; ``hint`` says how to continue then."""
+        """Send ``run-started``, handle signals during the block, and send ``run-ended`` if an error ends the block.
+
+        ``hint`` returns the commands that continue the run; they are added to the error.
+        """
         names = [host.name for host in plan.hosts]
         continues = self._earlier_runs.names_by_host()
         self._send("run-started", hosts=names, data=plan.to_json(), version=VERSION, continues=continues)
@@ -154,23 +161,23 @@ class Engine:
 
     def _begun_on(self, name: str) -> list[str]:
         """Return the steps that this run has started on the host ``name``, in order."""
-        return [spec.step for spec in self._begun if name in spec.hosts]
+        return [spec.step for spec in self._begun_steps if name in spec.hosts]
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
-        """Build the outcome, with the smoke tests that are left for later, and send the run's last event."""
+        """Postpone the smoke tests that could not run, send the run's last event, and return the outcome."""
         for name, why in self._context.untested.items():
-            if name not in self._failed:
+            if name not in self._failed_hosts:
                 self._context.postpone(name, why)
         outcome = Outcome(
             run=self._run,
             succeeded=succeeded,
-            failed=self._failed,
+            failed=self._failed_hosts,
             left=self._not_undone,
-            seconds=self._seconds,
+            seconds=self._seconds_by_step,
             measures=self._context.measures,
             later=self._context.later,
             warnings=tuple(self._context.warnings),
-            waiting=self._waiting(),
+            waiting=self._waiting_hosts(),
             causes=self._causes,
         )
         self._send_end(outcome)
@@ -186,29 +193,29 @@ class Engine:
             data["notes"] = notes
         self._send("run-ended", hosts=outcome.succeeded, message=message, data=data)
 
-    def _succeeded(self) -> tuple[str, ...]:
-        """Return the hosts on which all steps succeeded."""
+    def _succeeded_hosts(self) -> tuple[str, ...]:
+        """Return the hosts on which all steps succeeded; none if a failure has ended the run for all hosts."""
         plan = self._context.plan
-        if self._failed and plan.on_failure in {"stop", "undo-all"}:
+        if self._failed_hosts and plan.on_failure in {"stop", "undo-all"}:
             return ()
-        unfinished = {*self._waiting(), *self._failed}
+        unfinished = {*self._waiting_hosts(), *self._failed_hosts}
         return tuple(host.name for host in plan.hosts if host.name not in unfinished)
 
-    def _waiting(self) -> tuple[str, ...]:
+    def _waiting_hosts(self) -> tuple[str, ...]:
         """Return the hosts that have not failed and have steps that were not started."""
-        if self._failed and self._context.plan.on_failure == "undo-all":
+        if self._failed_hosts and self._context.plan.on_failure == "undo-all":
             return ()
-        begun = set(self._begun)
-        waiting = set(self._stopped)
+        begun = set(self._begun_steps)
+        waiting = set(self._stopped_hosts)
         for spec in self._context.plan.steps:
             if spec not in begun:
                 waiting.update(spec.hosts)
-        waiting -= set(self._failed)
+        waiting -= set(self._failed_hosts)
         return tuple(host.name for host in self._context.plan.hosts if host.name in waiting)
 
     def _run_step(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Run one step on the hosts that have not failed; return whether the run continues."""
-        names = [name for name in spec.hosts if name not in self._failed and name not in self._stopped]
+        names = [name for name in spec.hosts if name not in self._failed_hosts and name not in self._stopped_hosts]
         if not names:
             return True
         hosts = [plan.named(name) for name in names]
@@ -217,13 +224,13 @@ class Engine:
         began = self._context.clock.monotonic()
         failures = self._apply(spec, hosts)
         seconds = self._context.clock.monotonic() - began
-        self._seconds[spec.step] = self._seconds.get(spec.step, 0.0) + seconds
+        self._seconds_by_step[spec.step] = self._seconds_by_step.get(spec.step, 0.0) + seconds
 
         succeeded = [name for name in names if name not in failures]
         self._record_results(spec.step, succeeded, failures)
         if failures:
             self._handle_failures(plan, failures)
-        self._send("step-done", spec.step, succeeded, self._context.step_result, data=self._changed_roster())
+        self._send("step-done", spec.step, succeeded, message=self._context.step_result, data=self._changed_roster())
         self._context.step_result = ""
         other_hosts_continue = plan.on_failure in {"isolate", "undo"}
         return not failures or other_hosts_continue
@@ -233,25 +240,28 @@ class Engine:
         self._check_clock()
         self._context.fence()
         self._send("step-intent", spec.step, names, data=self._changed_roster())
-        self._report_for(spec.step, names)
-        self._begun.append(spec)
+        self._route_messages(spec.step, names)
+        self._begun_steps.append(spec)
 
     def _record_results(self, step: str, succeeded: Sequence[str], failures: Failures) -> None:
         """Report the failed hosts; if ``step`` cannot be undone, record that the other hosts have passed it."""
         for name, reason in failures.items():
-            self._failed[name] = reason
+            self._failed_hosts[name] = reason
             self._send("host-failed", step, [name], reason)
         if why_irreversible := steps.find(step).commits:
             self._committed |= dict.fromkeys(succeeded, why_irreversible)
             self._newly_committed.update(succeeded)
 
     def _changed_roster(self) -> dict[str, Any]:
-        """Return the cluster's members as the data of an event, unless an earlier event has the same ones."""
-        previous = self._roster
-        self._roster = self._context.roster()
-        if not self._roster or self._roster == previous:
+        """Return the roster (the cluster's members) as data for an event, and remember it as reported.
+
+        The data is empty if there is no roster, or if it has not changed since the last call.
+        """
+        previous = self._reported_roster
+        self._reported_roster = self._context.roster()
+        if not self._reported_roster or self._reported_roster == previous:
             return {}
-        return {roster.KEY: self._roster.model_dump(mode="json")}
+        return {roster.KEY: self._reported_roster.model_dump(mode="json")}
 
     def _handle_failures(self, plan: AnyPlan, failures: Collection[str]) -> None:
         """Roll back the hosts that failed, and as many others as ``plan.on_failure`` says."""
@@ -268,8 +278,8 @@ class Engine:
     def _stop_waiting_hosts(self, plan: AnyPlan) -> list[str]:
         """Exclude the waiting hosts from further steps; return the ones on which a step was started."""
         # A host that cannot be rolled back is safest when it is finished.
-        to_stop = set(self._waiting()) - self._newly_committed - self._stopped
-        self._stopped |= to_stop
+        to_stop = set(self._waiting_hosts()) - self._newly_committed - self._stopped_hosts
+        self._stopped_hosts |= to_stop
         return [host.name for host in plan.hosts if host.name in to_stop and self._begun_on(host.name)]
 
     def _announce_stop(self) -> None:
@@ -285,11 +295,12 @@ class Engine:
         return self._context.clock.now().timestamp() - self._context.clock.monotonic()
 
     def _check_clock(self) -> None:
-        """Raise ScalerError if this machine's clock jumped and is wrong now: certificates and tokens would be, too.
+        """Raise ScalerError if this machine's clock has jumped and now differs from the cluster's clock.
 
-        After a suspend, or a migration to another hypervisor, the clock has jumped and is right: the run continues.
+        A wrong clock would put wrong times into certificates and tokens. A jump to the right time, as after a suspend,
+        only causes a notice.
         """
-        jump = self._clock_offset() - self._offset
+        jump = self._clock_offset() - self._accepted_clock_offset
         if abs(jump) <= JUMP_SECONDS:
             return
         jumped = f"this machine's clock jumped by {jump:+.0f} s during the run"
@@ -299,7 +310,7 @@ class Engine:
                 f"{jumped} and differs from the cluster's by {difference:.0f} s; aborting the run",
                 hint="wait until the clock is synchronized (chronyc tracking), then run the same command again",
             )
-        self._offset = self._clock_offset()
+        self._accepted_clock_offset = self._clock_offset()
         self._send("notice", message=f"{jumped} and agrees with the cluster's: the run continues")
 
     def _apply(self, spec: StepSpec, hosts: Sequence[Subject]) -> Failures:
@@ -323,7 +334,7 @@ class Engine:
 
         def announce(step: str) -> None:
             self._send("undo-intent", step, [host.name])
-            self._report_for(step, [host.name])
+            self._route_messages(step, [host.name])
 
         failed_step, why = undo(self._context, host, begun, announce)
         if not failed_step:
@@ -349,8 +360,8 @@ class Engine:
         self._not_undone[name] = why
         self._send("host-left", step, [name], why)
 
-    def _report_for(self, step: str, names: Sequence[str]) -> None:
-        """Send the messages and facts of the context as events of ``step``."""
+    def _route_messages(self, step: str, names: Sequence[str]) -> None:
+        """From now on, send the context's messages and facts as events of ``step`` on the hosts ``names``."""
         self._context.say = lambda message: self._send("step-progress", step, names, message)
         self._context.note = lambda data: self._send("step-fact", step, names, data=data)
 
@@ -361,7 +372,7 @@ class Engine:
         hosts: Sequence[str] = (),
         message: str = "",
         data: dict[str, Any] | None = None,
-        **first: Any,  # noqa: ANN401 - fields that only a run's first event has
+        **start_fields: Any,  # noqa: ANN401 - fields that only a run's first event has
     ) -> None:
         """Send one event to all observers, then the notice of a signal that arrived meanwhile."""
         event = Event(
@@ -372,9 +383,9 @@ class Engine:
             hosts=tuple(hosts),
             message=message,
             data=data or {},
-            **first,
+            **start_fields,
         )
-        with self._sending:
+        with self._send_lock:
             self._events_in_progress += 1
             try:
                 for observer in tuple(self._observers):

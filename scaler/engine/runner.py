@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 # A version that no Lease has.
-_UNKNOWN = "unknown"
+_UNKNOWN_LEASE_VERSION = "unknown"
 
 
 class Runner(Protocol):
@@ -65,7 +65,11 @@ class Runner(Protocol):
         """Return the context for the steps of ``plan``; without the name of a ``run``, only for reading."""
 
     def begin_planning(self, *, newest: int = 0) -> None:
-        """Record the version of the Lease and its holder, and download journals, before planning reads the cluster."""
+        """Record the state of the Lease and download the journals, before planning reads the cluster.
+
+        Sets ``planned_at`` to the Lease's version, ``other`` to the run that still holds it, and ``shared`` to the
+        result of the download. ``newest`` is the number of recent runs to download besides the unfinished ones.
+        """
         try:
             lease = leases.read(self.kube)
             self.planned_at = lease.version
@@ -74,7 +78,7 @@ class Runner(Protocol):
                 self.other = lease.held
         except ScalerError as e:
             # Planning itself reports an API that does not answer.
-            self.planned_at = _UNKNOWN
+            self.planned_at = _UNKNOWN_LEASE_VERSION
             self.shared = download.SharedJournals(error=e)
         else:
             self.download_journals(newest=newest)
@@ -82,10 +86,13 @@ class Runner(Protocol):
     @property
     def has_api(self) -> bool:
         """Return whether the API answered when planning started."""
-        return self.planned_at != _UNKNOWN
+        return self.planned_at != _UNKNOWN_LEASE_VERSION
 
     def download_journals(self, *, newest: int = 0) -> SharedJournals:
-        """Copy the journals of unfinished runs and of the ``newest`` to this machine; an error is in the result."""
+        """Copy the journals of all unfinished runs, and of the ``newest`` most recent runs, to this machine.
+
+        The result is also kept in ``shared``. A failure is not raised, but returned as the result's ``error``.
+        """
         try:
             self.shared = download.download(self.kube, self.clock, self.name, newest=newest)
         except ScalerError as e:
@@ -110,7 +117,8 @@ class Runner(Protocol):
         self.check(plan)
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
-        context.warn(pod_admission.must_admit(self, plan, run))
+        admission_warning = pod_admission.must_admit(self, plan, run)
+        context.warn(admission_warning)
         past_runs = [] if plan.of_pools else history.runs(self.name)
         continued_runs = history.earlier_runs(plan, past_runs)
         continued_runs.restore_into(context)
@@ -125,7 +133,10 @@ class Runner(Protocol):
         act: Callable[[Engine], Outcome],
         before: EarlierRuns | None = None,
     ) -> Outcome:
-        """Call ``act`` with an engine for ``context``, with a journal and the cluster's Lease."""
+        """Open the journal of ``run``, take the Lease, build an engine, and return the outcome of ``act(engine)``.
+
+        The journal is also uploaded to the cluster. ``before`` has the earlier runs that this run continues.
+        """
         observers = tuple(observers)
         interrupts = Interrupts()
         process = lock.this_process(plan.change, self.clock.now())
@@ -154,7 +165,10 @@ class Runner(Protocol):
     def _holding_lease(
         self, plan: AnyPlan, run: str, context: RunContext, observers: Iterable[Observer]
     ) -> Iterator[None]:
-        """Hold the Lease and let the engine check it; for a plan without the API, only once a step requests that."""
+        """Hold the cluster's Lease until the block ends.
+
+        If the plan starts without an API, the Lease is taken only when a step calls ``context.take_lease``.
+        """
         names = " ".join(host.name for host in plan.hosts)
         holder = lock.this_process(f"{plan.change} {names}", self.clock.now(), run)
         seconds = self.cluster.settings.lease_seconds
@@ -170,7 +184,7 @@ class Runner(Protocol):
 
         with ExitStack() as stack:
             if plan.without_api:
-                context.take_lease = partial(take, None)
+                context.take_lease = partial(take, planned_at=None)
             else:
                 take(self.planned_at)
             yield

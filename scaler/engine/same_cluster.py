@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 
 def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
-    """Raise InputError if ``plan`` continues a run, or rolls one back, for which the kubeconfig had another cluster."""
+    """Raise InputError if ``plan`` continues or rolls back a run that began in another cluster."""
+    # The pin's identity is the server and the CA that the kubeconfig names for this command.
     pin = pins.find(cluster.settings.admin_kubeconfig)
     if not pin or not pin.identity:
         return

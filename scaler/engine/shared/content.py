@@ -23,9 +23,10 @@ if TYPE_CHECKING:
 
 NOT_SHARED = "(not shared)"
 # The characters of one message, and of those of all hosts together.
-_LONGEST = 2000
-_ALL_MESSAGES = 400_000
-_NOTES = 200
+_MAX_MESSAGE_LENGTH = 2000
+_MAX_TOTAL_LENGTH = 400_000
+_MIN_MESSAGE_LIMIT = 100
+_MAX_NOTES = 200
 _CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
@@ -34,7 +35,7 @@ class Filter:
 
     def __init__(self) -> None:
         self._secrets: set[str] = set()
-        self._longest = _LONGEST
+        self._message_limit = _MAX_MESSAGE_LENGTH
 
     def line(self, event: Event) -> bytes:
         """Return the next event as a line of JSON, without secrets, undeclared data and control characters."""
@@ -43,9 +44,9 @@ class Filter:
             self._configure(event)
             data = self._shared_plan(data)
         elif event.kind == "step-fact":
-            data = _declared(data, "fact")
+            data = _declared(data, path="fact")
         elif event.kind == "run-ended" and "notes" in data:
-            notes = [self._message(note) for note in data["notes"][:_NOTES]]
+            notes = [self._message(note) for note in data["notes"][:_MAX_NOTES]]
             data = {**data, "notes": notes}
         fields = event.model_dump(exclude_defaults=True) | {"data": data, "message": self._message(event.message)}
         shared = Event(**_printable(fields))
@@ -56,26 +57,28 @@ class Filter:
         self._secrets = set()
         for host in first.data.get("hosts", ()):
             self._secrets.update(secrets_in(host.get("variables")))
-        share_of_host = _ALL_MESSAGES // max(1, len(first.hosts))
-        self._longest = max(100, min(_LONGEST, share_of_host))
+        share_of_host = _MAX_TOTAL_LENGTH // max(1, len(first.hosts))
+        self._message_limit = max(_MIN_MESSAGE_LIMIT, min(_MAX_MESSAGE_LENGTH, share_of_host))
 
     def _shared_plan(self, plan: dict[str, Any]) -> dict[str, Any]:
         """Return the part of ``plan`` that the catalog shares for its change, with redacted warnings."""
-        change = find_change(plan["change"], of_pools="wants" in plan)
+        is_pool_plan = "wants" in plan
+        change = find_change(plan["change"], of_pools=is_pool_plan)
         warnings = [self._message(warning) for warning in plan.get("warnings", ())]
-        return {**_declared(plan, "plan", change.fields), "warnings": warnings}
+        return {**_declared(plan, path="plan", more_keys=change.fields), "warnings": warnings}
 
     def _message(self, text: str) -> str:
         """Return ``text`` without secrets, shortened to the limit for one message."""
         # More is redacted than is kept, so that a secret which crosses the limit is still recognised.
-        text = redact(text[: 4 * self._longest], self._secrets)
-        return text if len(text) <= self._longest else text[: self._longest - 1] + "…"
+        text = redact(text[: 4 * self._message_limit], self._secrets)
+        return text if len(text) <= self._message_limit else text[: self._message_limit - 1] + "…"
 
 
 def _declared(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  # noqa: ANN401 - any JSON value
-    """Return the part of ``value`` that the catalog shares.
+    """Return the part of the JSON ``value`` that may be shared; ``path`` is its dotted place, like ``plan.hosts``.
 
-    An undeclared key stays, without its value: a plan that depends on the key is then refused, and not run without it.
+    Local keys are dropped. Shared keys and ``more_keys`` are kept. Any other key gets the value NOT_SHARED, so that
+    another machine refuses a plan that depends on the key.
     """
     if isinstance(value, list):
         return [_declared(item, path) for item in value]

@@ -37,7 +37,7 @@ class SharedJournals:
 
     @property
     def forbidden(self) -> bool:
-        """Return whether this user may not read them; then none is written either."""
+        """Return whether this user may not read the journals in the cluster."""
         return isinstance(self.error, ForbiddenError)
 
     @property
@@ -51,9 +51,10 @@ class SharedJournals:
 
 
 def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> SharedJournals:
-    """Copy the unfinished runs, all later ones, and the ``newest``; with none of these, that is one request.
+    """List the journals in the cluster, and copy the relevant ones to this machine.
 
-    Raises ScalerError if the journals cannot be listed.
+    Relevant are the unfinished runs, all runs after them, and the ``newest`` most recent runs. Raises ScalerError if
+    the listing fails. A failure to copy is returned as the result's ``error``.
     """
     kube = kube.within(_REQUEST_SECONDS)
     began = clock.monotonic()
@@ -61,7 +62,7 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
     try:
         _update_copies(kube, clock, cluster, stored, newest)
     except ScalerError as e:
-        return SharedJournals(stored, e)
+        return SharedJournals(stored, error=e)
     except OSError as e:
         return SharedJournals(stored, ScalerError(f"{copies_dir(cluster)} cannot be written: {e.strerror}"))
     return SharedJournals(stored, seconds=clock.monotonic() - began)
@@ -73,10 +74,10 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
     own_runs = run_names(cluster)
     copied = {path.stem for path in copies_dir(cluster).glob("*.jsonl")}
     # The Lease is read before the journals: a run that has released it has stored its end.
-    running = _read_running(kube, clock, stored, own_runs)
+    running_run = _read_running(kube, clock, stored, own_runs)
     entries = _entries_without_secret(old_entries, stored, own_runs)
     for name, journal in stored.items():
-        entries[name] = _current_entry(journal, old_entries.get(name), running=name == running)
+        entries[name] = _current_entry(journal, old_entries.get(name), running=(name == running_run))
 
     has_only_own_runs = own_runs.issuperset(stored) and not copied
     has_unfinished_runs = any(journal.needed for journal in stored.values())
@@ -117,6 +118,7 @@ def _entries_without_secret(
     entries = {}
     for name, entry in old_entries.items():
         if name in own_runs and name not in stored:
+            # A run is settled (known to be finished) once a later run has deleted its Secret.
             settled = entry.settled or _was_deleted(entry, stored)
             entries[name] = entry.model_copy(update={"running": False, "settled": settled})
     return entries
@@ -142,10 +144,14 @@ def _was_deleted(entry: IndexEntry, stored: Mapping[str, StoredJournal]) -> bool
 def _wanted(
     stored: Mapping[str, StoredJournal], local: Sequence[Run], entries: Mapping[str, IndexEntry], newest: int
 ) -> Iterator[StoredJournal]:
-    """Yield the journals of which this machine needs a current copy."""
+    """Yield the ``stored`` journals of which this machine needs a current copy, newest first.
+
+    A run that is known locally is wanted if its journal is a copy or lacks events. An unknown run is wanted if it is
+    among the ``newest`` most recent runs and was not pruned here, or if it is not older than the first unfinished run.
+    """
     local_runs = {run.name: run for run in local}
     unfinished_times = [journal.summary.order for journal in stored.values() if journal.needed]
-    unfinished_times += [run.order[0] for run in history.unfinished(local)]
+    unfinished_times += [run.sort_time for run in history.unfinished(local)]
     first_unfinished = min(unfinished_times, default=None)
     newest_first = reversed(list(stored.values()))
     for position, journal in enumerate(newest_first):
@@ -188,11 +194,15 @@ def _copy(kube: Kube, cluster: str, stored: StoredJournal, entry: IndexEntry) ->
 
 
 def _obsolete(deleted: set[str], local: Sequence[Run]) -> set[str]:
-    """Return the copies of ``deleted`` Secrets, except those that show how a run of this machine ended."""
+    """Return the names of the runs whose local copy can be removed.
+
+    ``deleted`` names the copies whose Secret is gone from the cluster. A copy stays if it is linked to a run of this
+    machine, since it shows how that run ended.
+    """
     if not deleted:
         return set()
     own_runs = {run.name for run in local if not run.is_copy}
     kept = prune.related_to(own_runs, local)
-    # Only a restore deletes an unfinished journal: the snapshot has the beginning of a run that has ended since.
+    # An unfinished copy never stays: only an etcd restore deletes its Secret, and the run has ended since.
     kept -= {run.name for run in history.unfinished(local) if run.is_copy}
     return deleted - kept

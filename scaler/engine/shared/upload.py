@@ -42,9 +42,9 @@ _LAST_ATTEMPTS = 3
 _LARGE_BYTES = 1 << 18
 _LARGE_SECONDS = 5
 # All annotations of an object may have 256 kB.
-_NAMED_HOSTS = 500
+_MAX_NAMED_HOSTS = 500
 # The other events are followed by one of these at once.
-_UPLOADED = {"run-started", "step-intent", "step-fact", "undo-intent"}
+_KINDS_TO_UPLOAD = {"run-started", "step-intent", "step-fact", "undo-intent"}
 _REFUSALS = (ForbiddenError, InvalidError)
 
 
@@ -103,11 +103,11 @@ class _SharedForm:
         lost = tuple(name for name in removed if name in dead)
         added = tuple(self._hosts_that_completed("adds-to-inventory"))
         if running:
-            yield InventoryChange(group=plan["leaves"], joins=False, dead=False, hosts=running[:_NAMED_HOSTS])
+            yield InventoryChange(group=plan["leaves"], joins=False, dead=False, hosts=running[:_MAX_NAMED_HOSTS])
         if lost:
-            yield InventoryChange(group=plan["leaves"], joins=False, dead=True, hosts=lost[:_NAMED_HOSTS])
+            yield InventoryChange(group=plan["leaves"], joins=False, dead=True, hosts=lost[:_MAX_NAMED_HOSTS])
         if added:
-            yield InventoryChange(group=plan["makes"], joins=True, hosts=added[:_NAMED_HOSTS])
+            yield InventoryChange(group=plan["makes"], joins=True, hosts=added[:_MAX_NAMED_HOSTS])
 
 
 class Uploader:
@@ -121,36 +121,37 @@ class Uploader:
         self._cluster = cluster
         self._context = context
         self._journal = journal
-        self._shared = shared
+        self._initial_download = shared
         self._kube = context.kube.within(_REQUEST_SECONDS)
         self._clock = context.clock
-        self._stored = dict(shared.stored) if shared else {}
-        self._form = _SharedForm()
-        self._version = ""
-        self._order = context.clock.now()
-        self._error: ScalerError | None = None
-        self._tried_at = -math.inf
+        self._cluster_journals = dict(shared.stored) if shared else {}
+        self._shared_form = _SharedForm()
+        self._secret_version = ""
+        self._sort_time = context.clock.now()
+        self._upload_error: ScalerError | None = None
+        self._last_attempt_at = -math.inf
         self.seconds = shared.seconds if shared else 0.0
         self._has_api = not context.plan.creates_cluster
 
     @property
     def warning(self) -> str:
-        """Return what other machines do not know of the run; empty if they know all of it."""
-        if self._error is None:
+        """Return the warning that the last upload of the journal failed; empty if it did not fail."""
+        if self._upload_error is None:
             return ""
-        if isinstance(self._error, _REFUSALS):
-            return f"the journal of this run is not shared with other machines: {self._error.message}"
-        return f"other machines see the end of this run only after the next run on this one: {self._error.message}"
+        reason = self._upload_error.message
+        if isinstance(self._upload_error, _REFUSALS):
+            return f"the journal of this run is not shared with other machines: {reason}"
+        return f"other machines see the end of this run only after the next run on this one: {reason}"
 
     def on_event(self, event: Event) -> None:
-        """Upload the journal if ``event`` comes before a change, or ends the run."""
-        is_forbidden = self._shared is not None and self._shared.forbidden
+        """Upload the journal if that is allowed and due at ``event``, and add the time taken to ``seconds``."""
+        is_forbidden = self._initial_download is not None and self._initial_download.forbidden
         if not is_forbidden and self._journal.recorded:
             began = self._clock.monotonic()
             self._share(event)
             self.seconds += self._clock.monotonic() - began
         if event.kind == "step-fact" and "intent" in event.data:
-            # The step is about to act, and may have waited for longer than the Lease is valid.
+            # The step is about to act. Check the Lease, which may have expired while the step waited.
             self._context.fence()
 
     def _share(self, event: Event) -> None:
@@ -169,56 +170,62 @@ class Uploader:
 
     def _is_due(self, event: Event) -> bool:
         """Return whether to upload at ``event``; uploads are rarer after a failure, and in a large rollback."""
-        waited = self._clock.monotonic() - self._tried_at
-        if self._error and (self._context.plan.without_api or event.kind not in _UPLOADED):
+        waited = self._clock.monotonic() - self._last_attempt_at
+        if self._upload_error and (self._context.plan.without_api or event.kind not in _KINDS_TO_UPLOAD):
             return waited >= scaled(_PAUSE_SECONDS)
-        if event.kind == "undo-intent" and len(self._form.content) > _LARGE_BYTES:
+        if event.kind == "undo-intent" and len(self._shared_form.content) > _LARGE_BYTES:
             return waited >= _LARGE_SECONDS
-        return event.kind in _UPLOADED
+        return event.kind in _KINDS_TO_UPLOAD
 
     def _upload(self, *, needed: bool = True, attempts: int = 1) -> bool:
-        """Store the journal as it is now, and return whether that succeeded."""
-        if not self._has_api or isinstance(self._error, _REFUSALS):
+        """Store the journal as it is now, and return whether that succeeded.
+
+        ``needed`` marks the journal as one that must stay in the cluster. After a refusal by the API, nothing is sent.
+        """
+        if not self._has_api or isinstance(self._upload_error, _REFUSALS):
             return False
-        self._form.update(self._journal.recorded)
+        self._shared_form.update(self._journal.recorded)
 
         def write() -> StoredJournal:
-            return self._form.write(self._kube, self._order, self._version, needed=needed)
+            return self._shared_form.write(self._kube, self._sort_time, self._secret_version, needed=needed)
 
         try:
             stored = retry(self._clock, write, when=lambda e: not isinstance(e, _REFUSALS), attempts=attempts)
         except ScalerError as e:
-            self._error = e
+            self._upload_error = e
         else:
-            self._error = None
-            self._version = stored.version
-            self._stored[stored.run] = stored
-        self._tried_at = self._clock.monotonic()
-        return self._error is None
+            self._upload_error = None
+            self._secret_version = stored.version
+            self._cluster_journals[stored.run] = stored
+        self._last_attempt_at = self._clock.monotonic()
+        return self._upload_error is None
 
-    def _start(self, first: Event) -> None:
-        """Place this run after all known runs, upload its ``first`` event, and record both in the local index."""
+    def _start(self, start_event: Event) -> None:
+        """Place this run after all known runs, upload its ``start_event``, and record both in the local index."""
         entries = index.read(self._cluster)
-        orders = [journal.summary.order for journal in self._stored.values()]
+        orders = [journal.summary.order for journal in self._cluster_journals.values()]
         orders += [entry.order for entry in entries.values()]
-        # The Lease has let this run start after all others, even if the clocks disagree.
-        self._order = first.at
+        # This run holds the Lease, so it must sort after all known runs, even if the clocks disagree.
+        self._sort_time = start_event.at
         if orders:
-            self._order = max(first.at, max(orders) + timedelta(microseconds=1))
+            self._sort_time = max(start_event.at, max(orders) + timedelta(microseconds=1))
         uploaded = self._upload()
         if uploaded:
             with suppress(ScalerError):
-                self._upload_earlier(first, entries)
-        entries[first.run] = IndexEntry(order=self._order, unsent=not uploaded)
+                self._upload_earlier(start_event, entries)
+        entries[start_event.run] = IndexEntry(order=self._sort_time, unsent=not uploaded)
         with suppress(OSError):
             index.write(self._cluster, entries)
 
-    def _upload_earlier(self, first: Event, entries: dict[str, IndexEntry]) -> None:
-        """Upload what the cluster lacks of this machine's earlier runs: after an outage, or of an older release."""
-        if self._shared is None or self._shared.error:
+    def _upload_earlier(self, start_event: Event, entries: dict[str, IndexEntry]) -> None:
+        """Upload the journals of this machine's earlier runs that are missing or incomplete in the cluster.
+
+        That covers the runs that are still needed, the runs linked to them, and recent runs whose upload failed.
+        """
+        if self._initial_download is None or self._initial_download.error:
             return
-        needed = {name for name, journal in self._shared.stored.items() if journal.needed}
-        needed |= _continued_runs(first)
+        needed = {name for name, journal in self._initial_download.stored.items() if journal.needed}
+        needed |= _continued_runs(start_event)
         newest = sorted(entries)[-KEPT:]
         unsent = {name for name in newest if entries[name].unsent}
         if not needed and not unsent:
@@ -233,60 +240,71 @@ class Uploader:
         """Upload the journal of an earlier ``run`` of this machine, if the cluster lacks some of its events."""
         if run.is_copy or run.running or run.problem or run.settled:
             return
-        stored = self._stored.get(run.name)
+        stored = self._cluster_journals.get(run.name)
         if stored and stored.summary.events >= run.count:
             return
         form = _SharedForm()
         form.update(run.events)
         version = stored.version if stored else ""
-        self._stored[run.name] = form.write(self._kube, run.order[0], version, needed=True)
+        self._cluster_journals[run.name] = form.write(self._kube, run.sort_time, version, needed=True)
 
-    def _end(self, last: Event) -> None:
-        """Upload the journal with its ``last`` event, then delete the old journals that no run needs."""
-        needed_runs = self._still_needed(last)
-        succeeded = last.data.get("status") == "done"
+    def _end(self, end_event: Event) -> None:
+        """Upload the journal with its ``end_event``, then delete the old journals that no run needs."""
+        needed_runs = self._still_needed(end_event)
+        succeeded = end_event.data.get("status") == "done"
         # Without knowledge of all runs, only a run that succeeded counts as finished.
-        finished = succeeded if needed_runs is None else last.run not in needed_runs
+        finished = succeeded if needed_runs is None else end_event.run not in needed_runs
         attempts = 1 if self._context.plan.without_api else _LAST_ATTEMPTS
         with suppress(ScalerError):
             if self._upload(needed=not finished, attempts=attempts):
                 if needed_runs is not None:
                     self._delete_old(needed_runs)
-            elif self._version and finished and isinstance(self._error, _REFUSALS):
-                # The API refuses the update, and its earlier version would stay unfinished for all other machines.
-                journals.delete(self._kube, last.run)
+            elif self._secret_version and finished and isinstance(self._upload_error, _REFUSALS):
+                # The API refuses the update. Delete the earlier upload, which shows this run as unfinished.
+                journals.delete(self._kube, end_event.run)
 
-    def _still_needed(self, last: Event) -> set[str] | None:
-        """Return the runs that are needed after this one; None if this machine may not know all runs."""
-        if self._shared is None or self._shared.error:
+    def _still_needed(self, end_event: Event) -> set[str] | None:
+        """Return the names of the runs whose journals must stay: unfinished runs, and the runs that they depend on.
+
+        Returns None if this machine may not know all runs.
+        """
+        if self._initial_download is None or self._initial_download.error:
             return None
-        others = [journal for journal in self._stored.values() if journal.needed and journal.run != last.run]
-        if not others and last.data.get("status") == "done":
+        other_needed_journals = [
+            journal for journal in self._cluster_journals.values() if journal.needed and journal.run != end_event.run
+        ]
+        if not other_needed_journals and end_event.data.get("status") == "done":
             return set()
         try:
-            # Another run may have taken over.
+            # Check that this run still holds the Lease; otherwise an unknown run may have started.
             self._context.fence()
         except ScalerError:
             return None
-        return prune.needed(_as_ended(history.runs(self._cluster), last.run))
+        all_runs = history.runs(self._cluster)
+        runs_after_end = _as_ended(all_runs, end_event.run)
+        return prune.needed(runs_after_end)
 
     def _delete_old(self, needed: set[str]) -> None:
-        """Mark the runs that this one has finished, and delete the finished ones beyond the newest, oldest first."""
-        ordered = sorted(self._stored.values(), key=lambda journal: (journal.summary.order, journal.run))
+        """Delete the cluster's journals that are no longer needed; the newest KEPT are only marked as unneeded.
+
+        ``needed`` names the runs that are needed now, while ``journal.needed`` is the mark stored in the cluster.
+        """
+        ordered = sorted(self._cluster_journals.values(), key=lambda journal: (journal.summary.order, journal.run))
         for place, journal in enumerate(ordered):
             if journal.needed and journal.run in needed:
                 continue
-            if place < len(ordered) - KEPT:
+            is_old = place < len(ordered) - KEPT
+            if is_old:
                 journals.delete(self._kube, journal.run)
             elif journal.needed:
                 journals.mark_unneeded(self._kube, journal.run)
 
 
-def _continued_runs(first: Event) -> set[str]:
-    """Return the names of the runs that a run resumes, rolls back or continues, from its ``first`` event."""
-    names = {first.data.get("resumes", ""), first.data.get("rolls_back", "")} - {""}
-    if first.continues:
-        for earlier_runs in first.continues.values():
+def _continued_runs(start_event: Event) -> set[str]:
+    """Return the names of the runs that a run resumes, rolls back or continues, from its ``start_event``."""
+    names = {start_event.data.get("resumes", ""), start_event.data.get("rolls_back", "")} - {""}
+    if start_event.continues:
+        for earlier_runs in start_event.continues.values():
             names.update(earlier_runs)
     return names
 
