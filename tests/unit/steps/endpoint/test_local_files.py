@@ -246,7 +246,9 @@ def test_all_files_but_kubeconfigs_are_committed(
     if resumed:
         WRITE_ENDPOINT.apply(context, ())
     change = TO_VIP.model_copy(update={"local_files": changed_files(context.cluster, TO_VIP, ())})
-    committer = Committer(context.cluster, context.plan.model_copy(update={"endpoint": change}))
+    committer = Committer(
+        context.cluster, context.plan.model_copy(update={"change": "set-endpoint", "endpoint": change})
+    )
     WRITE_ENDPOINT.apply(context, ())
     committer.commit()
     assert run(["git", "diff", "--name-only"], cwd=tmp_path).out.split() == ["admin.kubeconfig", "model/files/proxy"]
