@@ -159,7 +159,7 @@ class HostRestart:
         if why:
             log = log_excerpt(self.context, self.host, "etcd.service")
             raise StepError(
-                f"{self.host.name}: etcd is not healthy after {limit_text(self.member_seconds)}: {why}{log}",
+                f"{self.host.name}: etcd is unhealthy after {limit_text(self.member_seconds)}: {why}{log}",
                 hint=f"see journalctl -u etcd on {self.host.name}",
             )
 
