@@ -109,7 +109,10 @@ def add_master(
 def _add_master_hosts(
     command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, drain_flags: DrainFlags, *, allow_even: bool
 ) -> None:
-    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or one address."""
+    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or one address.
+
+    The hosts are chosen from the inventory first; then the cluster is locked, and the plan is made and run.
+    """
     from scaler.app.control_plane.add import plan_masters
     from scaler.app.new_hosts import choose
 
@@ -124,7 +127,8 @@ def _add_master_hosts(
         plan = plan_masters(session, chosen_hosts, allow_even=allow_even, progress=command.report.say, drain=drain)
         command.carry_out(session, plan)
 
-    command.change.on_chosen_hosts(command.flags.cluster, f"add-master {host_names}", choose_hosts, plan_and_run)
+    lock_reason = f"add-master {host_names}"
+    command.change.on_chosen_hosts(command.flags.cluster, lock_reason, choose_hosts, plan_and_run)
 
 
 def remove_master(

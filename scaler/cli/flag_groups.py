@@ -86,7 +86,8 @@ def _group_of(parameter: Parameter) -> _Group | None:
     annotation = parameter.annotation
     exclusions: list[Without] = []
     if get_origin(annotation) is Annotated:
-        annotation, *exclusions = get_args(annotation)
+        inner_type, *exclusions = get_args(annotation)
+        annotation = inner_type
     if not (isinstance(annotation, type) and is_dataclass(annotation)):
         return None
     options = _parameters_of(annotation)

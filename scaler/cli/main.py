@@ -37,6 +37,7 @@ app = typer.Typer(
 def _print_version(requested: bool) -> None:
     """Print the version and exit, if --version is given."""
     if requested:
+        # The option prints the same text as the command "scaler version".
         version()
         raise typer.Exit
 

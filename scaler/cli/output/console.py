@@ -36,8 +36,8 @@ class _Console(Console):
 
     def print(self, *objects: Any, **options: Any) -> None:  # noqa: ANN401 - inherited
         """Print ``objects``, wrapped to the width of the console if that width is limited."""
-        # With soft_wrap, rich does not wrap lines, so this class wraps them.
-        if self.soft_wrap and self.width < _UNLIMITED:
+        rich_wrapping_is_off = self.soft_wrap
+        if rich_wrapping_is_off and self.width < _UNLIMITED:
             objects = tuple(map(self._wrapped, objects))
         super().print(*objects, **options)
 
@@ -84,7 +84,10 @@ def _breakable_gaps(line: str, label_width: int) -> Iterator[re.Match[str]]:
 
 
 def out(*, soft_wrap: bool = True) -> Console:
-    """Return the console for results. Without ``soft_wrap``, rich wraps text between two words on a terminal."""
+    """Return the console for results, on standard output.
+
+    ``soft_wrap`` is rich's option to turn its own wrapping off; scaler then wraps lines, and keeps commands whole.
+    """
     return _console(soft_wrap=soft_wrap)
 
 
@@ -93,9 +96,9 @@ def err() -> Console:
     return _console(stderr=True)
 
 
-def paragraph(console: Console, words: str, style: str = "") -> None:
-    """Print ``words``, after adding the user's cluster to each scaler command that they suggest."""
-    console.print(hints.for_cluster(words), style=style)
+def paragraph(console: Console, message: str, style: str = "") -> None:
+    """Print ``message``, after adding the user's cluster to each scaler command that it suggests."""
+    console.print(hints.for_cluster(message), style=style)
 
 
 def text(screen: RenderableType) -> str:

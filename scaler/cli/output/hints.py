@@ -68,7 +68,7 @@ def for_cluster(text: str) -> str:
     for command in reversed(list(commands(text))):
         before = text[: command.start()]
         after = text[command.end() :]
-        # Before a colon, a command is the subject of a message, not a suggestion.
+        # In a message like "scaler status: no such option", the command is not a suggestion.
         if not after.startswith(":"):
             text = before + _with_cluster(command.group(), cluster) + after
     return text
@@ -174,6 +174,6 @@ def _accepts_cluster(words: list[str]) -> bool:
     after_scaler = words[words.index("scaler") + 1 :]
     # Descend through groups, like "job", to the command.
     for word in after_scaler:
-        if isinstance(command, TyperGroup):
-            command = command.commands.get(word, command)
+        if isinstance(command, TyperGroup) and word in command.commands:
+            command = command.commands[word]
     return any(param.name == "cluster" for param in command.params)

@@ -29,6 +29,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
     """
     succeeded = outcome.succeeded if outcome else ()
     failed = outcome.failed if outcome else {}
+    partly_changed = outcome.left if outcome else {}
     seconds = outcome.seconds if outcome else {}
     removed = [name for name in succeeded if plan.removes_all(name)]
     not_removed = [name for name in succeeded if name not in removed]
@@ -39,7 +40,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "removed": removed,
         "present": list(plan.present),
         "failed": {**refused, **failed},
-        "left": outcome.left if outcome else {},
+        "left": partly_changed,
         "seconds": {step: round(duration, 3) for step, duration in seconds.items()},
         "measures": outcome.measures if outcome else {},
         "later": outcome.later if outcome else {},
@@ -47,9 +48,10 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "changed": bool(succeeded),
         "repaired": [name for name in succeeded if name in plan.present],
     }
-    if plan.result:
+    new_host_state = plan.result
+    if new_host_state:
         # Some commands also list the hosts under their new state, such as "rebooted".
-        result[plan.result] = list(succeeded)
+        result[new_host_state] = list(succeeded)
     command_specific_data = view_of(plan).result_data(outcome)
     return result | command_specific_data
 
@@ -92,7 +94,7 @@ def _failure_reasons(failed: Mapping[str, str], outcome: Outcome | None) -> Iter
 def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str] = ()) -> None:
     """Print the hosts that succeeded, the notes of the steps, warnings, and the work that is left for later.
 
-    The ``lost`` hosts of a restore are not listed as done.
+    ``lost`` are the permanently lost hosts in a restore of etcd; they are not listed as done.
     """
     if outcome is None:
         return
@@ -104,9 +106,10 @@ def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str
     _show_measures(outcome.measures, verbose=verbose)
     if outcome.warnings:
         warnings = [f"warning: {warning}" for warning in outcome.warnings]
-        folded = by_named_host(warnings, {*outcome.succeeded, *outcome.failed})
-        paragraph(out(), shown(folded, verbose=verbose), "yellow")
-    # These lines are not folded: each has work for the operator, and no later command shows it.
+        host_names = {*outcome.succeeded, *outcome.failed}
+        grouped_warnings = by_named_host(warnings, host_names)
+        paragraph(out(), shown(grouped_warnings, verbose=verbose), "yellow")
+    # These lines are never shortened: each has work for the operator, and no later command shows it.
     for name, advice in outcome.later.items():
         paragraph(out(), f"later: {name}: {advice}", "yellow")
 
@@ -118,13 +121,22 @@ def _show_measures(measures: Mapping[str, Any], *, verbose: bool) -> None:
         out().print(f"etcd had two voting members, and tolerated no failure, for {seconds:.1f} s")
     for note in _notes(measures):
         paragraph(out(), f"note: {note}")
+    # The key "sets" holds the table of control-plane membership.
     if "sets" in measures:
         membership = MembershipTable.model_validate(measures["sets"])
         _show_membership(membership)
     if leftovers := measures.get("left_on_hosts"):
-        notes = [(name, f"note: {name} keeps {'; '.join(items)}") for name, items in leftovers.items()]
-        grouped_notes = by_host(notes)
-        paragraph(out(), shown(grouped_notes, verbose=verbose))
+        _show_leftovers(leftovers, verbose=verbose)
+
+
+def _show_leftovers(leftovers_by_host: Mapping[str, Collection[str]], *, verbose: bool) -> None:
+    """Print the things that a run has left on each host; without ``verbose``, similar notes are grouped."""
+    notes = []
+    for name, leftovers in leftovers_by_host.items():
+        note = f"note: {name} keeps {'; '.join(leftovers)}"
+        notes.append((name, note))
+    grouped_notes = by_host(notes)
+    paragraph(out(), shown(grouped_notes, verbose=verbose))
 
 
 def _notes(measures: Mapping[str, Any]) -> Iterator[str]:

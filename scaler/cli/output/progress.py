@@ -80,6 +80,7 @@ class ProgressPrinter:
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
         elif event.kind == "lease-left":
+            # The run could not release the cluster's Lease.
             paragraph(self._report.err, f"warning: {event.message}", "yellow")
         else:
             self._print_outcome(event)
@@ -104,12 +105,12 @@ class ProgressPrinter:
         """Show that ``hosts`` are rolled back next; without a terminal, print one line for many hosts."""
         done_count = len(self._hosts_in_rollback)
         self._hosts_in_rollback.update(hosts)
-        text = f"rolling back {self._names(hosts)}"
+        text = f"rolling back {self._format_hosts(hosts)}"
         if done_count:
             text += f" ({done_count} done)"
         else:
             # The failures come before the first rollback.
-            self._print_results()
+            self._flush_host_results()
         if self._report.err.is_terminal or done_count % _UNDONE_PER_LINE == 0:
             self._start_spinner(text)
 
@@ -120,15 +121,18 @@ class ProgressPrinter:
         ends.
         """
         if event.kind in {"host-failed", "host-left"}:
+            # "host-left" means that the host was left partly changed.
             self._unprinted_failures.append(event)
         elif event.kind == "host-undone":
             self._unprinted_undone_hosts += event.hosts
-        has_ended = event.kind in {"step-done", "run-ended"}
-        if has_ended or not self._summarizes_hosts:
-            self._print_results()
-        if has_ended:
+
+        if event.kind in {"step-done", "run-ended"}:
+            self._flush_host_results()
             self._stop_spinner()
             self._hosts_in_rollback.clear()
+        elif not self._summarizes_hosts:
+            self._flush_host_results()
+
         if event.kind == "step-done" and event.hosts:
             self._print_step_done(event)
 
@@ -136,25 +140,25 @@ class ProgressPrinter:
         """Print a finished step with its hosts and its duration."""
         seconds = (event.at - self._step_started_at).total_seconds() if self._step_started_at else 0.0
         result = event.message or steps.find(event.step).title
-        self._report.err.print(f"✓ {result}: {self._names(event.hosts)} ({seconds:.1f} s)")
+        self._report.err.print(f"✓ {result}: {self._format_hosts(event.hosts)} ({seconds:.1f} s)")
 
-    def _print_results(self) -> None:
+    def _flush_host_results(self) -> None:
         """Print the hosts that have failed or were rolled back since the last call."""
         if self._unprinted_failures:
             self._stop_spinner()
             paragraph(self._report.err, _describe_failures(self._unprinted_failures), "red")
         if self._unprinted_undone_hosts:
             self._report.err.print(
-                f"↩ {self._names(self._unprinted_undone_hosts)}: this run's changes were rolled back"
+                f"↩ {self._format_hosts(self._unprinted_undone_hosts)}: this run's changes were rolled back"
             )
         self._unprinted_failures = []
         self._unprinted_undone_hosts = []
 
     def _step_with_hosts(self, event: Event) -> str:
         """Return a text like "Drain nodes (n1, n2)"."""
-        return f"{steps.find(event.step).title} ({self._names(event.hosts)})"
+        return f"{steps.find(event.step).title} ({self._format_hosts(event.hosts)})"
 
-    def _names(self, hosts: Iterable[str]) -> str:
+    def _format_hosts(self, hosts: Iterable[str]) -> str:
         """Return the names of ``hosts`` as text; a long list is shortened, except with --verbose."""
         return shown(host_list(hosts), verbose=self._report.verbose)
 

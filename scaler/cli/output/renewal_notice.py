@@ -29,7 +29,10 @@ def first_end(cluster: Cluster, outcome: Outcome | None) -> datetime | None:
     new_nodes_expiry = datetime.fromtimestamp(outcome.measures[CERTIFICATES_END], UTC)
     admin_pem = kubeconfig.client_certificate(cluster.settings.admin_kubeconfig)
     admin_expiries = [certificate.not_valid_after_utc for certificate in bundles.certificates(admin_pem)]
-    old_worker_expiries = [entry.ends for entry in last_seen.read(cluster) if entry.host not in outcome.succeeded]
+    cached_worker_certificates = last_seen.read(cluster)
+    old_worker_expiries = [
+        certificate.ends for certificate in cached_worker_certificates if certificate.host not in outcome.succeeded
+    ]
     return min([new_nodes_expiry, *admin_expiries, *old_worker_expiries])
 
 

@@ -49,16 +49,18 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         edits = changed_hosts(plan, plan.steps, cluster)
         edit_lines = _edit_lines(view, edits)
-        _print(view.effects(edit_lines))
+        edits_section = view.effects(edit_lines)
+        _print(edits_section)
         _print(notes.file_sources(plan, cluster))
-    _show_limits(plan)
+    _show_unchanged_and_later_changes(plan)
     _print(rollback.describe(view))
 
 
 def _show_present(view: ChangeView) -> None:
     """Print the requested hosts that are in the wanted state already; some of them still get steps, as a repair."""
     hosts_with_steps = {host.name for host in view.plan.hosts}
-    for has_steps, group in groupby(view.plan.present, lambda name: name in hosts_with_steps):
+    already_in_wanted_state = view.plan.present
+    for has_steps, group in groupby(already_in_wanted_state, lambda name: name in hosts_with_steps):
         names = list(group)
         verb = "is" if len(names) == 1 else "are"
         ending = "" if has_steps else ": nothing to do"
@@ -85,14 +87,14 @@ def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster) -> None:
 
 
 def _show_warnings(view: ChangeView) -> None:
-    """Print the plan's warnings; similar warnings about many hosts are folded."""
+    """Print the plan's warnings; without --verbose, similar warnings about many hosts are printed once."""
     warnings = [f"warning: {warning}" for warning in view.plan.warnings]
-    folded = by_named_host(warnings, view.hosts_in_warnings())
-    text = shown(folded, verbose=view.verbose)
+    grouped_warnings = by_named_host(warnings, view.hosts_in_warnings())
+    text = shown(grouped_warnings, verbose=view.verbose)
     _print(text.splitlines(), style="yellow")
 
 
-def _show_limits(plan: AnyPlan) -> None:
+def _show_unchanged_and_later_changes(plan: AnyPlan) -> None:
     """Print the things that the run leaves unchanged, and the changes that later runs of the command may make."""
     later_changes = plan.candidates if isinstance(plan, Plan) else {}
     if plan.untouched:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app.change_view import view_of
-from scaler.model.summaries import host_list, shown
+from scaler.model.summaries import host_list
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -76,10 +76,11 @@ def _backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     staying_masters = set(_staying_masters(plan, cluster))
     disabled_masters = staying_masters.intersection(plan.hosts_of("disables-backend"))
     if plan.has_step("sets-backends") and not plan.only_adds_etcd:
-        files = ", ".join(plan.balancer_files)
-        if not files:
-            files = lb.driver_for(cluster.settings.loadbalancer).configuration
-        text = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
+        config_paths = ", ".join(plan.balancer_files)
+        if not config_paths:
+            driver = lb.driver_for(cluster.settings.loadbalancer)
+            config_paths = driver.configuration
+        text = f"set the backends in {config_paths}, reload" if config_paths else "set the load balancer's backends"
         yield balancers, text
     elif plan.has_step("restarts-api-servers") or disabled_masters:
         yield balancers, "disable each master as a backend for its restart, then enable it"
@@ -96,11 +97,11 @@ def _api_server_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 
 
 def _restart_reason(plan: Plan, cluster: Cluster) -> str:
-    """Return the end of the sentence "restart the API server"."""
-    changed_groups = (plan.adds_to, plan.removes_from)
-    adds_or_removes_hosts = any(changed_groups)
+    """Return why the API servers restart, as the words that follow "restart the API server" in the plan."""
+    adds_or_removes_hosts = bool(plan.adds_to or plan.removes_from)
+    changes_etcd_group = "etcd" in {plan.adds_to, plan.removes_from}
     masters_run_etcd = cluster.own_etcd
-    changes_etcd_members = "etcd" in changed_groups or (masters_run_etcd and adds_or_removes_hosts)
+    changes_etcd_members = changes_etcd_group or (masters_run_etcd and adds_or_removes_hosts)
     if not changes_etcd_members:
         return "if its --etcd-servers is wrong"
     restarts = len(plan.batches("restarts-api-servers"))
@@ -119,10 +120,12 @@ def _vip_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     running = _running_balancers(plan, cluster)
     if giving_up_vip:
         yield giving_up_vip, f"stop Keepalived; VIP {vip} moves to another load balancer"
-        yield [name for name in running if name not in giving_up_vip], "take over the VIP and its connections"
+        taking_over_vip = [name for name in running if name not in giving_up_vip]
+        yield taking_over_vip, "take over the VIP and its connections"
     elif getting_vip_back:
         # A run that is resumed may have only the step that moves the VIP back.
-        yield [name for name in running if name not in getting_vip_back], "hand the VIP's connections back"
+        handing_vip_back = [name for name in running if name not in getting_vip_back]
+        yield handing_vip_back, "hand the VIP's connections back"
 
 
 def _balancer_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
@@ -132,7 +135,7 @@ def _balancer_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     added_on_existing_hosts = [name for name in plan.hosts_of("adds-balancer") if name in cluster.control_plane]
     yield added_on_existing_hosts, f"configure and start {programs}"
 
-    # This step is planned for the load balancers that join or leave, but it reconfigures the other ones.
+    # The step "sets-peers" names the load balancers that join or leave, but it reconfigures those that stay.
     joining_or_leaving = plan.hosts_of("sets-peers")
     if joining_or_leaving:
         excluded = {*joining_or_leaving, *plan.dead, *plan.skipped}
@@ -152,17 +155,19 @@ def _entry_edits(plan: Plan) -> Iterator[PlannedEdit]:
     entries = plan.entries
     if entries is None:
         return
-    hosts_with_names = entries.names_on
+    hosts_with_name_lines = entries.names_on
     hosts_with_routes = entries.routes_on
 
     added_nodes = plan.hosts_of("adds-entries")
-    if added := shown(host_list(added_nodes)):
-        yield hosts_with_names, f"add {added} to /etc/hosts"
+    if added_nodes:
+        added = host_list(added_nodes).summary
+        yield hosts_with_name_lines, f"add {added} to /etc/hosts"
         yield hosts_with_routes, f"add the route to the pods of {added}, also in {entries.file}"
 
     removed_nodes = plan.hosts_of("removes-entries")
-    if removed := shown(host_list(removed_nodes)):
-        yield hosts_with_names, f"delete {removed} from /etc/hosts, except in lines written by hand"
+    if removed_nodes:
+        removed = host_list(removed_nodes).summary
+        yield hosts_with_name_lines, f"delete {removed} from /etc/hosts, except in lines written by hand"
         yield hosts_with_routes, f"delete the route to the pods of {removed}, also in {entries.file}"
 
 

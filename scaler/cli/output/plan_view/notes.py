@@ -45,7 +45,8 @@ def _risky_options(plan: AnyPlan) -> list[str]:
     """Return the options with which the user accepts a loss, as on the command line."""
     values = plan.drain.model_dump() if plan.drain else {}
     values["allow_untested"] = plan.allow_untested
-    return ["--" + name.replace("_", "-") for name in _RISKY_OPTIONS if values.get(name)]
+    enabled = [name for name in _RISKY_OPTIONS if values.get(name)]
+    return ["--" + name.replace("_", "-") for name in enabled]
 
 
 def _is_at_risk(pod: pods.Leaving) -> bool:
@@ -77,6 +78,16 @@ def _model_notes(source: FromModel) -> Iterator[str]:
         yield f"note: new nodes stay cordoned, as {source.compared} is"
 
 
+def _describe_labels_and_taints(marks: Marks) -> Iterator[str]:
+    """Yield a text like "labels a=b, c=d" if there are labels, and one like "taints e:NoSchedule" for the taints."""
+    if marks.labels:
+        formatted_labels = Marks(labels=marks.labels).words
+        yield "labels " + ", ".join(formatted_labels)
+    if marks.taints:
+        formatted_taints = Marks(taints=marks.taints).words
+        yield "taints " + ", ".join(formatted_taints)
+
+
 def inherited_marks(view: ChangeView) -> Iterator[str]:
     """Yield lines like "n1, n2: labels a=b" for the labels and taints that joining nodes inherit.
 
@@ -88,11 +99,8 @@ def inherited_marks(view: ChangeView) -> Iterator[str]:
     hosts_by_text: dict[str, list[str]] = {}
     for host in plan.joining:
         marks = plan.marks.get(host.name, Marks())
-        # Marks.words formats each label and taint; labels and taints get separate lines.
-        if labels := Marks(labels=marks.labels).words:
-            hosts_by_text.setdefault("labels " + ", ".join(labels), []).append(host.name)
-        if taints := Marks(taints=marks.taints).words:
-            hosts_by_text.setdefault("taints " + ", ".join(taints), []).append(host.name)
+        for text in _describe_labels_and_taints(marks):
+            hosts_by_text.setdefault(text, []).append(host.name)
     for text, names in hosts_by_text.items():
         yield f"{view.format_hosts(names)}: {text}"
 
@@ -100,7 +108,8 @@ def inherited_marks(view: ChangeView) -> Iterator[str]:
 def preparations(view: ChangeView) -> Iterator[str]:
     """Yield a line "HOSTS: PREPARATION" for each group of hosts that get the same preparation."""
     hosts_by_text: dict[str, list[str]] = {}
-    for name, preparation in prepare_hosts.planned(view.plan).items():
+    preparation_by_host = prepare_hosts.planned(view.plan)
+    for name, preparation in preparation_by_host.items():
         # The preparation of a host that must boot first is not known yet.
         text = preparation.text if preparation else "after its boot, turn swap off and install packages, if needed"
         hosts_by_text.setdefault(text, []).append(name)
@@ -110,8 +119,9 @@ def preparations(view: ChangeView) -> Iterator[str]:
 
 def file_sources(plan: Plan, cluster: Cluster) -> Iterator[str]:
     """Yield the line that says which hosts serve binaries and images to the new hosts, if any do."""
-    installed = plan.hosts_of("adds-node", "installs-member", "prefetches")
-    downloading = [name for name in installed if not plan.keeps_files(name)]
+    new_hosts = plan.hosts_of("adds-node", "installs-member", "prefetches")
+    # A host that joins again may still have its files.
+    downloading = [name for name in new_hosts if not plan.keeps_files(name)]
     sources = list(plan.file_sources.values())
     if len(downloading) > 1:
         sources.append("each other")

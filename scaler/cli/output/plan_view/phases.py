@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 
 class _Phase(NamedTuple):
-    """Consecutive steps that share a line of the plan; ``words`` names each of them."""
+    """Consecutive steps that share a line of the plan; ``step_labels`` names each of them."""
 
     name: str
     for_leaving_hosts: bool
-    words: tuple[str, ...]
+    step_labels: tuple[str, ...]
 
 
 def all_steps(plan: AnyPlan, cluster: Cluster | CloudCluster) -> Iterator[str]:
@@ -69,16 +69,20 @@ def _phases_title(plan: AnyPlan) -> str:
 
 
 def _batches(plan: AnyPlan) -> set[tuple[str, ...]]:
-    """Return the groups of hosts that pass the phases together: the hosts that share their last step."""
-    if isinstance(plan, PoolPlan) and plan.wants.sizes and not plan.wants.replacement:
-        # The plan resizes a cloud pool. It terminates all machines together, so only the drains show the batches.
+    """Return the groups of hosts that pass the phases together.
+
+    A plan repeats its steps for each batch, so each occurrence of the last step has the hosts of one batch.
+    """
+    resizes_cloud_pool = isinstance(plan, PoolPlan) and bool(plan.wants.sizes) and not plan.wants.replacement
+    if resizes_cloud_pool:
+        # Such a plan terminates all machines together, so only the drains show the batches.
         return set(plan.batches("drains"))
     # Ignore the final hooks and shutdowns (tagged "leaves-no-trace"): they run after the change is complete.
     main_steps = [spec for spec in plan.steps if not spec.has("leaves-no-trace")]
     if not main_steps:
         return set()
-    last_step = main_steps[-1].step
-    return {spec.hosts for spec in main_steps if spec.step == last_step}
+    last_step_name = main_steps[-1].step
+    return {spec.hosts for spec in main_steps if spec.step == last_step_name}
 
 
 def _phase_lines(view: ChangeView) -> Iterator[str]:
@@ -97,40 +101,45 @@ def _phase_lines(view: ChangeView) -> Iterator[str]:
         if label in earlier_labels and phase.name != "Hooks":
             label += ", continued"
         earlier_labels.add(label)
-        yield f"{label}: {', '.join(phase.words)}"
+        yield f"{label}: {', '.join(phase.step_labels)}"
 
 
 def _hosts_by_phase(plan: AnyPlan) -> dict[_Phase, list[str]]:
     """Return the phases in order, with their hosts; a phase that is repeated for other hosts appears once."""
-
-    def phase_and_direction(spec: StepSpec) -> tuple[str, bool]:
-        hosts_leave = plan.removes_all(*spec.hosts)
-        return plan.kind.phase_of(spec.step), hosts_leave
-
     hosts_by_phase: dict[_Phase, list[str]] = {}
-    previous_phase_name = ""
-    for (phase_name, for_leaving_hosts), group in groupby(plan.steps, phase_and_direction):
-        specs = list(group)
-        step_labels = _distinct_words(plan, specs)
-        phase = _Phase(phase_name, for_leaving_hosts, step_labels)
+    follows_etcd_change = False
+    for phase, specs in _split_into_phases(plan):
         # The wait for etcd after a change of its members is no phase of its own.
-        follows_member_change = previous_phase_name in SERIAL_PHASES
-        only_waits_for_etcd = follows_member_change and all(spec.has("guards-etcd") for spec in specs)
-        previous_phase_name = phase_name
-        if step_labels and not only_waits_for_etcd:
+        only_waits_for_etcd = follows_etcd_change and all(spec.has("guards-etcd") for spec in specs)
+        if phase.step_labels and not only_waits_for_etcd:
             for spec in specs:
                 hosts_by_phase.setdefault(phase, []).extend(spec.hosts)
+        # The serial phases, such as "Join etcd", change one etcd member at a time.
+        follows_etcd_change = phase.name in SERIAL_PHASES
     return hosts_by_phase
 
 
-def _distinct_words(plan: AnyPlan, specs: Iterable[StepSpec]) -> tuple[str, ...]:
-    """Return the words that name the steps ``specs``, in order and without repetitions."""
-    distinct: list[str] = []
+def _split_into_phases(plan: AnyPlan) -> Iterator[tuple[_Phase, list[StepSpec]]]:
+    """Yield each phase with its consecutive steps; joining and leaving hosts never share a phase."""
+
+    def phase_and_direction(spec: StepSpec) -> tuple[str, bool]:
+        for_leaving_hosts = plan.removes_all(*spec.hosts)
+        return plan.kind.phase_of(spec.step), for_leaving_hosts
+
+    for (phase_name, for_leaving_hosts), group in groupby(plan.steps, phase_and_direction):
+        specs = list(group)
+        step_labels = _distinct_labels(plan, specs)
+        yield _Phase(phase_name, for_leaving_hosts, step_labels), specs
+
+
+def _distinct_labels(plan: AnyPlan, specs: Iterable[StepSpec]) -> tuple[str, ...]:
+    """Return the labels of the steps ``specs``, in order and without repetitions."""
+    labels: list[str] = []
     for spec in specs:
-        words = _words(plan, spec)
-        if words and words not in distinct:
-            distinct.append(words)
-    return tuple(distinct)
+        label = _step_label(plan, spec)
+        if label and label not in labels:
+            labels.append(label)
+    return tuple(labels)
 
 
 def _host_order(view: ChangeView) -> list[str]:
@@ -139,9 +148,9 @@ def _host_order(view: ChangeView) -> list[str]:
     actions_by_host: dict[str, list[str]] = {}
     batch_size: dict[str, int] = {}
     for spec in specs:
-        if words := _words(view.plan, spec):
+        if label := _step_label(view.plan, spec):
             for name in spec.hosts:
-                actions_by_host.setdefault(name, []).append(words)
+                actions_by_host.setdefault(name, []).append(label)
                 batch_size[name] = len(spec.hosts)
     for (actions, size), group in groupby(actions_by_host, lambda name: (actions_by_host[name], batch_size[name])):
         names = list(group)
@@ -150,19 +159,20 @@ def _host_order(view: ChangeView) -> list[str]:
     return lines
 
 
-def _words(plan: AnyPlan, spec: StepSpec) -> str:
-    """Return the words that name a step in the short plan; empty if the step is left out."""
-    words = plan.kind.words_for(spec.step)
+def _step_label(plan: AnyPlan, spec: StepSpec) -> str:
+    """Return the label of a step in the plan's summary, such as "catch up"; empty if the step is left out."""
+    label = plan.kind.words_for(spec.step)
     if spec.has("runs-hooks"):
-        return f"{words} ({', '.join(spec.hooks)})" if spec.hooks else ""
-    command_overrides_words = spec.step in plan.kind.words
-    if spec.has("drains") and not command_overrides_words:
-        return _drain_words(plan, spec)
-    return "" if _has_no_effect(plan, spec) else words
+        hook_names = ", ".join(spec.hooks)
+        return f"{label} ({hook_names})" if spec.hooks else ""
+    command_specific_labels = plan.kind.words
+    if spec.has("drains") and spec.step not in command_specific_labels:
+        return _drain_label(plan, spec)
+    return "" if _has_no_effect(plan, spec) else label
 
 
-def _drain_words(plan: AnyPlan, spec: StepSpec) -> str:
-    """Return the words for a drain, with the number of pods that the whole plan evicts."""
+def _drain_label(plan: AnyPlan, spec: StepSpec) -> str:
+    """Return the label of a drain, with the number of pods that the whole plan evicts."""
     if set(spec.hosts) <= set(plan.dead):
         return "delete pods"
     evicted = [pod for pod in plan.pods if not pod.stays and pod.node not in plan.dead]
@@ -173,11 +183,13 @@ def _drain_words(plan: AnyPlan, spec: StepSpec) -> str:
 
 def _has_no_effect(plan: AnyPlan, spec: StepSpec) -> bool:
     """Return whether the plan already shows that a step will change nothing."""
-    if spec.has("skips-lost-hosts") and set(spec.hosts) <= set(plan.dead):
+    all_hosts_are_lost = set(spec.hosts) <= set(plan.dead)
+    if spec.has("skips-lost-hosts") and all_hosts_are_lost:
         return True
     if not isinstance(plan, Plan):
         return False
-    if spec.has("uncordons-new-node") and plan.from_model:
-        # The new node is copied from a model node, and the plan says whether the copy stays cordoned.
-        return plan.from_model.cordoned
+    new_node_stays_cordoned = plan.from_model is not None and plan.from_model.cordoned
+    if spec.has("uncordons-new-node") and new_node_stays_cordoned:
+        return True
+    # A host that runs only etcd is no backend of the load balancers.
     return spec.has("sets-backends") and plan.only_adds_etcd

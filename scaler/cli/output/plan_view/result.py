@@ -50,8 +50,8 @@ def _host_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
         if _changes_balancer_hosts(plan, cluster):
             yield _balancer_count(plan, cluster, arrow)
     elif plan.is_rolling:
-        state = plan.result or "changed"
-        yield f"{format_count(len(plan.hosts), 'host')} {state}"
+        state_afterwards = plan.result or "changed"
+        yield f"{format_count(len(plan.hosts), 'host')} {state_afterwards}"
     else:
         yield "no host joins or leaves"
 
@@ -68,7 +68,8 @@ def _group_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
     """Yield the size before and after of each group that hosts join or leave."""
     leaving = {host.name for host in plan.leaving}
     joining = {host.name for host in plan.hosts} - leaving
-    hosts_by_group = {"workers": cluster.working(), "masters": cluster.masters, "etcd": cluster.etcd}
+    non_master_workers = cluster.working()
+    hosts_by_group = {"workers": non_master_workers, "masters": cluster.masters, "etcd": cluster.etcd}
     for group in _changed_groups(plan, cluster):
         # The inventory may already list a joining host, or no longer list a leaving one.
         before = {host.name for host in hosts_by_group[group]} - joining
@@ -80,20 +81,25 @@ def _group_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
 
 
 def _changed_groups(plan: Plan, cluster: Cluster) -> list[str]:
-    """Return the groups that hosts join or leave; without the API, only etcd is changed."""
+    """Return the groups of the inventory that hosts join or leave."""
     if plan.without_api:
+        # While no API server answers, a plan changes only the members of etcd.
         return ["etcd"]
     group = plan.removes_from or plan.adds_to
-    if group == "masters" and cluster.own_etcd:
+    masters_run_etcd = cluster.own_etcd
+    if group == "masters" and masters_run_etcd:
         return ["masters", "etcd"]
     return [group]
 
 
 def _promoted_worker_count(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
     """Yield the number of workers before and after, if workers become masters."""
-    workers = {host.name for host in cluster.working()}
-    staying = workers - {host.name for host in plan.joining}
-    if plan.adds_to == "masters" and staying != workers:
+    non_master_workers = cluster.working()
+    workers = {host.name for host in non_master_workers}
+    joining = {host.name for host in plan.joining}
+    promoted = workers & joining
+    if plan.adds_to == "masters" and promoted:
+        staying = workers - promoted
         yield f"workers {len(workers)} {arrow} {len(staying)}"
 
 
@@ -101,7 +107,8 @@ def _changes_balancer_hosts(plan: Plan, cluster: Cluster) -> bool:
     """Return whether a master that joins or leaves is a load balancer too."""
     if plan.has_step("adds-balancer"):
         return True
-    if plan.removes_from != "masters" or plan.without_api:
+    changes_only_etcd = plan.without_api
+    if plan.removes_from != "masters" or changes_only_etcd:
         return False
     leaving = {host.name for host in plan.leaving}
     return any(host.name in leaving for host in cluster.loadbalancers)
@@ -138,7 +145,8 @@ def host_lines(view: ChangeView) -> Iterator[str]:
     If the plan sets the number of workers (it has a ``sizing``), also yield lines about the nodes that stay.
     """
     sizing: Sizing | None = getattr(view.plan, "sizing", None)
-    remarks = view.roles() or _remarks(view.plan, sizing)
+    command_specific_remarks = view.roles()
+    remarks = command_specific_remarks or _default_remarks(view.plan, sizing)
     hosts = view.listed_hosts()
     limit = len(hosts) if view.verbose else FEW
     for host in hosts[:limit]:
@@ -147,20 +155,30 @@ def host_lines(view: ChangeView) -> Iterator[str]:
     omitted = [host.name for host in hosts[limit:]]
     if omitted:
         yield f"  and {view.format_hosts(omitted)}; --verbose lists them"
+    # Only a plan that explains its choice of hosts also explains why the others stay.
     if sizing and remarks:
-        unremovable_count = sizing.short
-        if unremovable_count:
-            yield f"  {unremovable_count} more should leave, and cannot"
-        for line in sizing.staying:
-            yield f"  {line}"
+        yield from _staying_node_lines(sizing)
 
 
-def _remarks(plan: AnyPlan, sizing: Sizing | None) -> Mapping[str, str]:
+def _staying_node_lines(sizing: Sizing) -> Iterator[str]:
+    """Yield how many nodes cannot leave although the requested size needs it, and the reasons why nodes stay."""
+    unremovable_count = sizing.short
+    if unremovable_count:
+        yield f"  {unremovable_count} more should leave, and cannot"
+    for reason in sizing.staying:
+        yield f"  {reason}"
+
+
+def _default_remarks(plan: AnyPlan, sizing: Sizing | None) -> Mapping[str, str]:
     """Return the remark to print after each host, by host name.
 
     In a replacement, the remark is "joins" or "leaves". If scaler chose the hosts, it is the reason for the choice.
     """
     is_replacement = bool(plan.joins)
     if is_replacement:
-        return {host.name: "leaves" if plan.removes_all(host.name) else "joins" for host in plan.hosts}
+        directions: dict[str, str] = {}
+        for host in plan.hosts:
+            is_leaving = plan.removes_all(host.name)
+            directions[host.name] = "leaves" if is_leaving else "joins"
+        return directions
     return sizing.chosen if sizing else {}

@@ -9,7 +9,7 @@ from scaler import steps
 from scaler.app.change_view import NO_ROLLBACK
 from scaler.cli.output import replacement_view
 from scaler.engine.undo import has_undo
-from scaler.model.summaries import host_list, shown
+from scaler.model.summaries import host_list
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 
@@ -28,24 +28,36 @@ def describe(view: ChangeView) -> Iterator[str]:
     elif command_specific_text := view.rollback():
         yield f"Rollback: {command_specific_text}"
     else:
-        adds_and_removes = bool(plan.joins)
-        for leaving, hosts in groupby(plan.hosts, lambda host: plan.removes_all(host.name)):
-            names = [host.name for host in hosts]
-            label = "Rollback"
-            if adds_and_removes:
-                label += f" of {shown(host_list(names))}"
-            description = _describe_for_hosts(plan, set(names), leaving=leaving)
-            yield f"{label}: {description}"
+        yield from _lines_by_direction(plan)
+
+
+def _lines_by_direction(plan: AnyPlan) -> Iterator[str]:
+    """Yield a line "Rollback" for the joining hosts, and one for the leaving hosts, as far as the plan has them."""
+
+    def is_leaving(name: str) -> bool:
+        return plan.removes_all(name)
+
+    is_replacement = bool(plan.joins)
+    all_names = [host.name for host in plan.hosts]
+    for leaving, group in groupby(all_names, is_leaving):
+        names = list(group)
+        label = "Rollback"
+        if is_replacement:
+            label += f" of {host_list(names).summary}"
+        description = _describe_for_hosts(plan, set(names), leaving=leaving)
+        yield f"{label}: {description}"
 
 
 def _describe_for_hosts(plan: AnyPlan, names: set[str], *, leaving: bool) -> str:
     """Return how, and until which step, the hosts ``names`` are rolled back; all of them join, or all leave."""
-    undoable, point_of_no_return = _steps_until_commit(plan, names, leaving=leaving)
+    steps_before_commit, point_of_no_return = _steps_until_commit(plan, names, leaving=leaving)
     is_automatic = plan.on_failure != "stop"
-    can_roll_back = is_automatic or plan.kind.rollback_by is not None
-    if not has_undo(undoable) or not can_roll_back:
+    supports_manual_rollback = plan.kind.rollback_by is not None
+    can_roll_back = is_automatic or supports_manual_rollback
+    if not has_undo(steps_before_commit) or not can_roll_back:
         return NO_ROLLBACK
-    if not leaving and _were_promoted(plan, names):
+    already_vote_in_etcd = not leaving and _were_promoted(plan, names)
+    if already_vote_in_etcd:
         return NO_ROLLBACK
     text = "automatic after a failure" if is_automatic else "not automatic, use runs rollback"
     if point_of_no_return:
@@ -77,5 +89,6 @@ def _were_promoted(plan: AnyPlan, names: set[str]) -> bool:
     """Return whether an earlier run has already promoted all the new masters or etcd members ``names``."""
     if not isinstance(plan, Plan) or plan.adds_to not in {"masters", "etcd"}:
         return False
-    # A plan installs only the hosts that are not promoted yet.
-    return names.isdisjoint(plan.hosts_of("installs-member"))
+    # A plan installs only the hosts that are not voting members of etcd yet.
+    not_yet_promoted = plan.hosts_of("installs-member")
+    return names.isdisjoint(not_yet_promoted)
