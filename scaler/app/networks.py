@@ -80,22 +80,24 @@ def inspect(
 ) -> NetworkSnapshot:
     """Return a snapshot of the pod network, of the kube-proxy mode, and of the setup of the running nodes.
 
-    The nodes named in ``without`` are not queried. ``lost`` are members of etcd that the session's cluster lacks.
+    The nodes named in ``without`` are not queried. ``lost`` are etcd members that ``session.cluster`` omits.
     """
     settings = session.cluster.settings
     survey = _NodeSurvey(session)
     with Threads(1) as pool:
         proxy_task = pool.submit(survey.read_proxy, state, without)
         driver = cni.driver_for(settings.cni)
-        pod_network = driver.examine(clients(session), network(session, lost))
+        cni_clients = clients(session)
+        configured_network = network(session, lost)
+        pod_network = driver.examine(cni_clients, configured_network)
         proxy = proxy_task.result()
-    if not proxy.mode and pod_network.replaces_proxy and not settings.kube_proxy_mode:
-        # No node reported a mode, but the configuration of the network shows that it replaces kube-proxy.
+    mode_is_known = bool(proxy.mode or settings.kube_proxy_mode)
+    if not mode_is_known and pod_network.replaces_proxy:
         proxy = proxy.model_copy(update={"mode": "none"})
-    if survey.nodes:
-        return _with_setup_of(NetworkSnapshot(pod_network, proxy), survey.nodes)
-    # ``proxy.why`` has the reason if no node could be read.
-    unknown_features = _unset_features(settings) if proxy.why else ()
+    if survey.answering_nodes:
+        return _with_profile_and_features(NetworkSnapshot(pod_network, proxy), survey.answering_nodes)
+    survey_failed = bool(proxy.why)
+    unknown_features = _unset_features(settings) if survey_failed else ()
     return NetworkSnapshot(pod_network, proxy, unknown_features=unknown_features)
 
 
@@ -106,8 +108,8 @@ def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) 
     """
     survey = _NodeSurvey(session)
     proxy = survey.query(hosts)
-    if proxy and survey.nodes:
-        return _with_setup_of(NetworkSnapshot(network(session), proxy), survey.nodes)
+    if proxy and survey.answering_nodes:
+        return _with_profile_and_features(NetworkSnapshot(network(session), proxy), survey.answering_nodes)
     return inspect(session, state)
 
 
@@ -115,12 +117,12 @@ def inspect_workers(session: Session) -> NetworkSnapshot:
     """Read the kube-proxy mode, the profile and the features from the first workers, without the API."""
     survey = _NodeSurvey(session)
     proxy = survey.query(session.cluster.working()) or ExistingProxy()
-    if survey.nodes:
-        return _with_setup_of(NetworkSnapshot(proxy=proxy), survey.nodes)
+    if survey.answering_nodes:
+        return _with_profile_and_features(NetworkSnapshot(proxy=proxy), survey.answering_nodes)
     return NetworkSnapshot(proxy=proxy, profile=profiles.CIS, features=tuple(node_features.FILES))
 
 
-def _with_setup_of(snapshot: NetworkSnapshot, nodes: Sequence[running.Running]) -> NetworkSnapshot:
+def _with_profile_and_features(snapshot: NetworkSnapshot, nodes: Sequence[running.Running]) -> NetworkSnapshot:
     """Return ``snapshot`` with the profile and the features that all ``nodes`` have."""
     kubelet_commands = [node.components["kubelet"] for node in nodes]
     profile = profiles.of_commands("kubelet", kubelet_commands)
@@ -139,7 +141,7 @@ def _unset_features(settings: Settings) -> tuple[str, ...]:
 
 
 def network(session: Session, lost: Sequence[Host] = ()) -> Network:
-    """Read the pod network only; ``lost`` are members of etcd that the session's cluster lacks."""
+    """Read the pod network only; ``lost`` are etcd members that ``session.cluster`` omits."""
     return cni.driver_for(session.cluster.settings.cni).read(clients(session, lost))
 
 
@@ -161,11 +163,11 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost:
 
 
 class _NodeSurvey:
-    """Queries hosts over SSH for their kube-proxy mode; ``nodes`` collects the responses of those with a kubelet."""
+    """Queries hosts over SSH for their kube-proxy mode; ``answering_nodes`` has the responses with a kubelet."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self.nodes: list[running.Running] = []
+        self.answering_nodes: list[running.Running] = []
         # Why a host reported no mode, by its name.
         self._problems: dict[str, str] = {}
         self._hosts_without_proxy: list[str] = []
@@ -192,16 +194,14 @@ class _NodeSurvey:
     def query(self, hosts: Sequence[Host]) -> ExistingProxy | None:
         """Query the first few ``hosts`` in parallel; return the first kube-proxy mode that one reports in time.
 
-        Also records the state of each answering node in ``self.nodes``, and why a host reported no mode.
+        Also records the state of each node in ``self.answering_nodes``, and why a host reported no mode.
         """
         hosts = hosts[:_AT_ONCE]
         # A host counts as silent until it has answered.
         for host in hosts:
             self._problems[host.name] = f"{host.name}: no answer in {limit_text(SECONDS)}"
         with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
-            name_by_task = {
-                pool.submit(running.inspect, self._session.ssh, host, etcd=False): host.name for host in hosts
-            }
+            name_by_task = {pool.submit(self._read_host_state, host): host.name for host in hosts}
             for task in as_completed(name_by_task, timeout=scaled(SECONDS)):
                 name = name_by_task[task]
                 try:
@@ -210,11 +210,15 @@ class _NodeSurvey:
                     self._problems[name] = e.message
                     continue
                 if "kubelet" in host_state.components:
-                    self.nodes.append(host_state)
+                    self.answering_nodes.append(host_state)
                 if host_state.proxy_mode:
                     return _proxy_of(name, host_state)
                 self._record_missing_mode(name, host_state)
         return None
+
+    def _read_host_state(self, host: Host) -> running.Running:
+        """Read which components run on ``host``, and how they are set up."""
+        return running.inspect(self._session.ssh, host, etcd=False)
 
     def _record_missing_mode(self, name: str, host_state: running.Running) -> None:
         """Record why host ``name`` answered without a mode; it is no problem if the host has no kube-proxy."""

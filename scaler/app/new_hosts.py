@@ -110,18 +110,29 @@ def _must_suit_role(cluster: Cluster, host: Host, role: str) -> None:
 def _conflicting_groups(cluster: Cluster, host: Host, role: str) -> list[str]:
     """Return the groups of the inventory that keep ``host`` from getting ``role``."""
     current_groups = [group for group in _GROUP_OF_ROLE.values() if _is_in_group(cluster, host, group)]
+    if _is_exempt_from_conflicts(role, current_groups):
+        return []
+    compatible_groups = _compatible_groups(role, on_standby=_is_in_group(cluster, host, "standby"))
+    return [group for group in current_groups if group not in compatible_groups]
+
+
+def _is_exempt_from_conflicts(role: str, current_groups: Sequence[str]) -> bool:
+    """Return whether a host in ``current_groups`` is accepted for ``role``, whichever other groups it is in."""
     if role == "worker":
-        return [group for group in current_groups if group != "workers"]
-    if _GROUP_OF_ROLE[role] in current_groups:
-        # A host that has the role already is reported later, after the cluster was inspected.
-        return []
-    if role == "load balancer" and "masters" in current_groups:
-        return []
-    if role == "master":
-        # A worker can become a master. A load balancer can become one only if it is also on standby.
-        allowed = {"workers", "loadbalancers"} if _is_in_group(cluster, host, "standby") else {"workers"}
-        return [group for group in current_groups if group not in allowed]
-    return current_groups
+        return False
+    # A host that has the role already is reported later, after the cluster was inspected.
+    has_role_already = _GROUP_OF_ROLE[role] in current_groups
+    is_master_becoming_balancer = role == "load balancer" and "masters" in current_groups
+    return has_role_already or is_master_becoming_balancer
+
+
+def _compatible_groups(role: str, *, on_standby: bool) -> set[str]:
+    """Return the groups of the inventory that a host may be in when it gets ``role``."""
+    if role == "master" and on_standby:
+        return {"workers", "loadbalancers"}
+    if role in {"master", "worker"}:
+        return {"workers"}
+    return set()
 
 
 def _is_in_group(cluster: Cluster, host: Host, group: str) -> bool:

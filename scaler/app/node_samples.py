@@ -37,7 +37,8 @@ def choose(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], becomes
     masters = [master for master in cluster.masters if master.name in ready]
     if becomes != "workers":
         return {host.name: masters[:PER_HOST] for host in hosts}
-    workers = [worker for worker in cluster.working() if worker.name in ready]
+    workers_without_masters = cluster.working()
+    workers = [worker for worker in workers_without_masters if worker.name in ready]
     chosen = {}
     for host in hosts:
         same_pool = [worker for worker in workers if worker.pool == host.pool]
@@ -63,7 +64,7 @@ class NodeSamples:
         wait(self._reads.values(), scaled(_FIRST_SECONDS), FIRST_COMPLETED)
         wait(self._reads.values(), scaled(_OTHERS_SECONDS))
 
-    def of(self, host: Host) -> tuple[dict[str, NodeSetup], list[Finding]]:
+    def setups_for(self, host: Host) -> tuple[dict[str, NodeSetup], list[Finding]]:
         """Return the setups of the nodes to compare ``host`` with, by name; and a warning if none could be read."""
         setups = {}
         errors = []
@@ -85,6 +86,8 @@ class NodeSamples:
 
 def _read(ssh: Ssh, node: Host, resolv_confs: list[str]) -> NodeSetup | ScalerError:
     """Return the setup of a running ``node``, or the error if it cannot be read."""
-    function = "node.setup.read_running"
+    remote_function = "node.setup.read_running"
     request = {"resolv_confs": resolv_confs}
-    return catch_error(lambda: host_script.read(ssh, node, function, request, NodeSetup, failed="it could not be read"))
+    return catch_error(
+        lambda: host_script.read(ssh, node, remote_function, request, NodeSetup, failed="it could not be read")
+    )

@@ -66,7 +66,8 @@ def inspect(  # noqa: PLR0913 - all but three are named
 ) -> list[Finding]:
     """Probe ``hosts`` and return all findings about all of them, for the group that they join (``becomes``).
 
-    ``existing`` returns the state of the cluster's network and kube-proxy; it is called after the hosts were probed.
+    ``existing`` returns the state of the pod network and kube-proxy; it is called after the hosts were probed.
+    ``leftovers`` are further paths at which to search for the files of an earlier installation.
     """
 
     def probe_host(host: Host) -> probe.Probed:
@@ -84,7 +85,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
         samples.wait()
     probed, findings = _split_results(hosts, results)
     probed_hosts = [host for host in hosts if host.name in probed]
-    routes_of_site = _site_routes(session, state, probed)
+    routes_of_running_nodes = _site_routes(session, state, probed)
     fenced_addresses = fenced.read(session.cluster)
     ca_digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
 
@@ -92,7 +93,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
     for host in probed_hosts:
         facts, clock = probed[host.name]
         other_new_hosts = [(other, probed[other.name].facts) for other in probed_hosts if other.name != host.name]
-        running_nodes, sample_warnings = samples.of(host)
+        running_nodes, sample_warnings = samples.setups_for(host)
         new_host = NewHost(
             host=host,
             facts=facts,
@@ -106,7 +107,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
             existing=network_snapshot.proxy,
             model=model,
             glibc=_required_glibc(session, host, becomes, model),
-            site_routes=routes_of_site,
+            site_routes=routes_of_running_nodes,
             running=running_nodes,
             features=network_snapshot.features,
         )
@@ -169,18 +170,24 @@ def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, pro
     """
     cluster = session.cluster
     ready = {node.name for node in state.nodes if node.ready}
+    new_hosts = [name for name in probed if name not in ready]
 
-    def has_overlap(name: str) -> bool:
+    def overlaps_cluster_networks(name: str) -> bool:
         return any(routes.overlapping(probed[name].facts.routes, cluster.settings))
 
-    if not any(has_overlap(name) for name in probed if name not in ready):
+    if not any(overlaps_cluster_networks(name) for name in new_hosts):
         return {}
     masters = [host for host in cluster.masters if host.name in ready]
     workers = [host for host in cluster.workers if host.name in ready]
+    sample = masters[:_SAMPLED_PER_GROUP] + workers[:_SAMPLED_PER_GROUP]
+    return _read_site_routes(session, state, sample)
+
+
+def _read_site_routes(session: Session, state: ClusterState, sample: Sequence[Host]) -> dict[str, str]:
+    """Map each route that Kubernetes did not create to a node of ``sample`` that has it; skip unreadable nodes."""
     node_addresses: set[str] = set()
     for node in state.nodes:
         node_addresses.update(entry.address for entry in node.status.addresses)
-    sample = masters[:_SAMPLED_PER_GROUP] + workers[:_SAMPLED_PER_GROUP]
     results = on_each(sample, lambda host: site_routes(session.ssh, host, node_addresses))
     node_by_route = {}
     for name, result in results.items():
@@ -212,6 +219,11 @@ def _required_glibc(session: Session, host: Host, becomes: Group, model: WorkerM
     if model:
         requirements = {path: binaries.needs(program) for path, program in model.programs.items()}
         return {path: requirement.glibc for path, requirement in requirements.items() if requirement}
+    return _glibc_of_runtime(session, host, becomes)
+
+
+def _glibc_of_runtime(session: Session, host: Host, becomes: Group) -> dict[str, str]:
+    """Return the minimum version of glibc for the containerd and runc that ``host`` gets from the store."""
     settings = session.cluster.settings
     if becomes == "workers":
         files = worker_binaries(settings.for_host(host))
@@ -253,6 +265,6 @@ def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], 
     plan = with_fence(session, plan)
     if not session.may_prepare:
         return plan
-    balancer_findings = host_checks.missing_balancers(session.ssh, session.cluster, plan)
-    preparations = preflight.preparations([*findings, *balancer_findings])
+    missing_balancer_programs = host_checks.missing_balancers(session.ssh, session.cluster, plan)
+    preparations = preflight.preparations([*findings, *missing_balancer_programs])
     return prepare_hosts.add_step(plan, preparations, to_boot)

@@ -59,18 +59,26 @@ class RejoinFinder:
             rejoin_is_unfinished = node is not None and BEFORE_ANNOTATION in node.metadata.annotations
             must_rejoin = node is None or host.name in without_role or rejoin_is_unfinished
             try:
-                if not isinstance(installation_or_error, ScalerError):
-                    self._decide(host, node, installation_or_error, must_rejoin=must_rejoin)
-                # A host that cannot be read is refused only if the API shows that it has to join again.
-                elif must_rejoin or (node and self._stray_pods(node)):
-                    self._refuse(host, installation_or_error)
+                if isinstance(installation_or_error, ScalerError):
+                    self._refuse_if_rejoin_needed(host, node, installation_or_error, must_rejoin=must_rejoin)
+                else:
+                    self._record_rejoin_if_needed(host, node, installation_or_error, must_rejoin=must_rejoin)
             except ScalerError as e:
                 self._refuse(host, e)
+
+    def _refuse_if_rejoin_needed(
+        self, host: Host, node: Node | None, read_error: ScalerError, *, must_rejoin: bool
+    ) -> None:
+        """Refuse an unreadable ``host`` if it ``must_rejoin``, or has pods outside the pod CIDRs of its ``node``."""
+        if must_rejoin or (node is not None and self._stray_pods(node)):
+            self._refuse(host, read_error)
 
     def _refuse(self, host: Host, error: ScalerError) -> None:
         self.findings.append(Finding(check="rejoin", host=host.name, message=error.message, remedy=error.hint))
 
-    def _decide(self, host: Host, node: Node | None, installed: InstalledNode, *, must_rejoin: bool) -> None:
+    def _record_rejoin_if_needed(
+        self, host: Host, node: Node | None, installed: InstalledNode, *, must_rejoin: bool
+    ) -> None:
         """Record a rejoin and a warning for ``host``, if it ``must_rejoin`` or its pod network is broken.
 
         Raises PreflightError if the repair would have to change a file of another installer.

@@ -32,7 +32,7 @@ from scaler.gateways.local.store import Store
 from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
 from scaler.install.binaries import kubectl_binary
-from scaler.install.installer import choose
+from scaler.install.installer import choose as choose_installer
 from scaler.model.clouds import CloudCluster
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
@@ -84,7 +84,7 @@ class Session(Runner):
 
     def __post_init__(self) -> None:
         """Choose the installer; the plan, its steps and copies of this session all use the same one."""
-        self.installer = choose(self.cluster.settings)
+        self.installer = choose_installer(self.cluster.settings)
 
     def use(self, cluster: Cluster) -> None:
         """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
@@ -131,10 +131,11 @@ class Session(Runner):
         """Raise an error if the file with the hosts' SSH keys is missing."""
         path = self.cluster.settings.known_hosts
         if not path.is_file():
+            cluster_name_or_path = argument(self.cluster)
             raise InputError(
                 f"{path}: no such file",
                 hint="it has the SSH keys of the hosts: copy it from another administrator, or create it with: "
-                f"scaler trust --cluster {shlex.quote(argument(self.cluster))}",
+                f"scaler trust --cluster {shlex.quote(cluster_name_or_path)}",
             )
 
     def etcd_on(self, host: Host) -> Etcd:
@@ -204,6 +205,7 @@ class Session(Runner):
             preflight=self.preflight,
             rechecks=self.rechecks,
         )
+        # Pass on the time at which etcd was last found to be stable.
         context[STABLE_AT] = self.stable_at
         return context
 
@@ -224,7 +226,10 @@ class Session(Runner):
         return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": self.skipped_balancers})
 
     def with_balancers(self, plan: Plan) -> Plan:
-        """Check the load balancers that ``plan`` uses; return it with the warnings, and the files that it edits."""
+        """Check the load balancers that ``plan`` uses.
+
+        Returns the plan with the warnings about them, the files to edit on them, and the names of those that are down.
+        """
         if not balancer_checks.uses_balancers(plan):
             return plan
         context = self.context(plan)
@@ -243,8 +248,8 @@ class Session(Runner):
             return
         _must_be_current(self.cluster)
         # An unfinished move to another API endpoint blocks some changes.
-        if moves.is_affected(plan):
-            moves.must_allow(self.context(plan), self.ssh, self.checked)
+        if moves.could_block(plan):
+            moves.must_not_block(self.context(plan), self.ssh, self.checked)
         addresses.must_be_known(addresses.needed_by(plan, self.cluster))
         hooks.check_programs(plan, self.cluster)
         inventory_steps.check_removals(plan, self.cluster)
@@ -257,6 +262,7 @@ class Session(Runner):
         with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
         hosts_to_skip = self.balancers_down.keys() - with_other_role
         self.checked |= hosts_to_skip
+        # The check skips the hosts in ``checked``, and also finds the load balancers with manual edits.
         edited_balancers = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
         if edited_balancers:
             balancer_files.must_be_kept(self.context(plan), self.ssh, edited_balancers)

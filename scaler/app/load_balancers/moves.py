@@ -9,26 +9,26 @@ from scaler.engine import history
 from scaler.errors import GuardError
 from scaler.gateways.ssh import Ssh, https, on_each
 from scaler.plan.plan import Plan
-from scaler.steps.base import StepContext, without
 from scaler.steps.load_balancers.backends import ca_of, read_backends
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.steps.base import StepContext
 
 
-def is_affected(plan: Plan) -> bool:
+def could_block(plan: Plan) -> bool:
     """Return whether ``plan`` uses the load balancers, and is not itself a move of the endpoint."""
     if plan.new_endpoint or plan.without_api:
         return False
-    balancer_steps = plan.batches(
+    hosts_per_balancer_step = plan.batches(
         "sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer", "resets-balancer"
     )
-    return bool(balancer_steps)
+    return bool(hosts_per_balancer_step)
 
 
-def must_allow(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
+def must_not_block(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
     """Raise GuardError if an incomplete move of the API endpoint blocks the plan.
 
     That is so if the move's run is unfinished, or if the certificate of a future backend lacks the endpoint's name.
@@ -68,7 +68,8 @@ def _must_have_name_in_certificates(context: StepContext, ssh: Ssh, checked: Col
     """Raise GuardError if a master would become a backend although its certificate lacks the endpoint's name."""
     settings = context.cluster.settings
     leaving = [host.name for host in context.plan.leaving]
-    masters = without(context.masters, {*checked, *leaving})
+    names_to_skip = {*checked, *leaving}
+    masters = [master for master in context.masters if master.name not in names_to_skip]
     lacks_name = on_each(masters, partial(_lacks_endpoint_name, context, ssh))
     for master in masters:
         # "is True" skips an unreachable master, whose entry is an error instead of a boolean.

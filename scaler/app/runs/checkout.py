@@ -32,7 +32,7 @@ class OutdatedInventoryError(InputError):
     """The inventory lacks a change that a run has made; nothing was changed."""
 
 
-class MissingChange(NamedTuple):
+class RecordedChange(NamedTuple):
     """A ``change`` that ``run`` has written into its inventory."""
 
     run: str
@@ -45,13 +45,14 @@ def must_be_current(session: Session, plan: AnyPlan) -> None:
     Such a change is a new API endpoint, or added or removed hosts. A ``plan`` that repeats the change is allowed.
     """
     new_endpoint = plan.new_endpoint if isinstance(plan, Plan) else ""
-    if error := _endpoint_error(session, planned=new_endpoint):
+    if error := _outdated_endpoint_error(session, planned=new_endpoint):
         raise error
     missing_host_changes = missing_changes(session)
     if not missing_host_changes or _repairs_inventory(plan, set(missing_host_changes)):
         return
-    # If the inventory's endpoint is outdated too, let this plan correct it; the hosts are corrected afterwards.
-    if new_endpoint and _endpoint_error(session):
+    plan_corrects_endpoint = bool(new_endpoint) and _outdated_endpoint_error(session) is not None
+    if plan_corrects_endpoint:
+        # The hosts are corrected afterwards.
         return
     raise _hosts_error(session.cluster, missing_host_changes)
 
@@ -87,7 +88,7 @@ def explaining_refusals(session: Session) -> Iterator[None]:
 def _find_outdated(session: Session) -> OutdatedInventoryError | None:
     """Return the error for an outdated endpoint, or else for outdated hosts; None if the inventory is current."""
     missing = missing_changes(session)
-    if error := _endpoint_error(session):
+    if error := _outdated_endpoint_error(session):
         return error
     return _hosts_error(session.cluster, missing) if missing else None
 
@@ -97,7 +98,7 @@ def _shared_journals(session: Session) -> list[StoredJournal]:
     return list(session.shared.stored.values()) if session.shared else []
 
 
-def _endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryError | None:
+def _outdated_endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryError | None:
     """Return an error if a run has moved the cluster away from the inventory's API endpoint.
 
     Returns None if the new endpoint does not answer, or if it is the ``planned`` endpoint of this command.
@@ -105,7 +106,8 @@ def _endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryErr
     journals = _shared_journals(session)
     moves = [(journal.run, journal.summary.endpoint) for journal in journals if journal.summary.endpoint]
     inventory_endpoint = session.cluster.settings.api_endpoint
-    if not any(move.old == inventory_endpoint for _, move in moves):
+    cluster_has_moved_away = any(move.old == inventory_endpoint for _, move in moves)
+    if not cluster_has_moved_away:
         return None
     run, move = moves[-1]
     if move.new in {inventory_endpoint, planned} or not _answers(session, move.new):
@@ -126,7 +128,7 @@ def _answers(session: Session, server: str) -> bool:
     return False
 
 
-def missing_changes(session: Session) -> dict[str, MissingChange]:
+def missing_changes(session: Session) -> dict[str, RecordedChange]:
     """Return the additions and removals of hosts that journals record but the inventory lacks, by host name.
 
     A change counts only if the cluster still shows it, since people and older releases can undo it without a record.
@@ -134,7 +136,7 @@ def missing_changes(session: Session) -> dict[str, MissingChange]:
     return _missing_balancers(session) | _missing_members(session)
 
 
-def _missing_balancers(session: Session) -> dict[str, MissingChange]:
+def _missing_balancers(session: Session) -> dict[str, RecordedChange]:
     """Return the recorded additions and removals of load balancers that the inventory lacks, by host name.
 
     An addition counts only if the host still serves the API, and a removal only if it does not.
@@ -157,37 +159,39 @@ def _missing_balancers(session: Session) -> dict[str, MissingChange]:
     return missing
 
 
-def _last_balancer_changes(session: Session) -> dict[str, MissingChange]:
+def _last_balancer_changes(session: Session) -> dict[str, RecordedChange]:
     """Return the last recorded addition or removal of each load balancer, by the host's name."""
-    records: dict[str, MissingChange] = {}
+    records: dict[str, RecordedChange] = {}
     for journal in _shared_journals(session):
         # A move of the endpoint can replace the load balancers, so it outdates all earlier records.
         if journal.summary.endpoint:
             records.clear()
         # A host that joins or leaves the cluster can gain or lose a load balancer, which outdates its record.
-        for name in _by_host(journal.run, journal.summary.inventory):
+        joined_or_left = _by_host(journal.run, journal.summary.inventory)
+        for name in joined_or_left:
             records.pop(name, None)
         records |= _by_host(journal.run, journal.summary.balancers)
     return records
 
 
-def _by_host(run: str, changes: Collection[InventoryChange]) -> dict[str, MissingChange]:
+def _by_host(run: str, changes: Collection[InventoryChange]) -> dict[str, RecordedChange]:
     """Return the ``changes`` of ``run`` by the names of their hosts."""
     records = {}
     for change in changes:
         for name in change.hosts:
-            records[name] = MissingChange(run, change)
+            records[name] = RecordedChange(run, change)
     return records
 
 
-def _missing_members(session: Session) -> dict[str, MissingChange]:
+def _missing_members(session: Session) -> dict[str, RecordedChange]:
     """Return the recorded additions and removals of workers, masters and etcd members that the inventory lacks.
 
     Only the last change of each host counts, and only if the running cluster still shows it.
     """
-    records: dict[str, MissingChange] = {}
+    records: dict[str, RecordedChange] = {}
     for journal in _shared_journals(session):
-        records |= _by_host(journal.run, journal.summary.inventory)
+        membership_changes = journal.summary.inventory
+        records |= _by_host(journal.run, membership_changes)
     not_in_inventory = _not_in_inventory(session.cluster, records)
     if not not_in_inventory:
         return {}
@@ -203,7 +207,7 @@ def _missing_members(session: Session) -> dict[str, MissingChange]:
     return missing
 
 
-def _not_in_inventory(cluster: Cluster, records: Mapping[str, MissingChange]) -> dict[str, MissingChange]:
+def _not_in_inventory(cluster: Cluster, records: Mapping[str, RecordedChange]) -> dict[str, RecordedChange]:
     """Return the ``records`` of hosts that joined a group and are not listed in it, or left it and still are."""
     names_by_group = {}
     for group in _GROUPS:
@@ -261,9 +265,9 @@ def _serving_masters(session: Session, names: Collection[str]) -> set[str]:
     return {host.name for host in hosts if _answers(session, settings.endpoint_for(host, master=True))}
 
 
-def _hosts_error(cluster: Cluster, missing: Mapping[str, MissingChange]) -> OutdatedInventoryError:
+def _hosts_error(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> OutdatedInventoryError:
     """Return the error that lists the ``missing`` changes, and says how to repeat the first one."""
-    hosts_by_record: dict[MissingChange, list[str]] = {}
+    hosts_by_record: dict[RecordedChange, list[str]] = {}
     for name, record in missing.items():
         hosts_by_record.setdefault(record, []).append(name)
     lines = [f"{cluster.hosts_file} is out of date:"]

@@ -45,8 +45,8 @@ def prepare(
     session.require_local_files()
     cluster = session.cluster
     # For a member that has only a DNS name, take the session's copy of the host: it has the address of the Node.
-    members = {host.name: host for host in addresses.named_members(cluster)}
-    hosts = [members.get(host.name, host) for host in hosts]
+    resolved_members = {host.name: host for host in addresses.named_members(cluster)}
+    hosts = [resolved_members.get(host.name, host) for host in hosts]
     progress(f"reading cluster {cluster.name}")
     state = kube.inspect(session.kube)
     check_version_skew(cluster, state)
@@ -55,7 +55,8 @@ def prepare(
     candidates = [host for host in hosts if examined.host_states[host.name] is not NodeState.PRESENT]
     refused = refusals(examined.findings)
     passing = [host.name for host in candidates if host.name not in refused]
-    if refused and not (keep_going and passing):
+    continues_with_others = keep_going and bool(passing)
+    if refused and not continues_with_others:
         hint = NEXT_STEP
         if passing:
             hint += f"; --keep-going would add the others: {host_list(passing)}"
@@ -70,7 +71,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     """Return the plan that adds ``hosts``, which passed preflight, with the warnings about them and the network."""
     names = {host.name for host in hosts}
     findings = [finding for finding in examined.findings if finding.host in names]
-    network = examined.existing
+    network = examined.network
     warnings = [*network.warnings, *warnings_in(findings)]
     rejoins = {name: rejoin for name, rejoin in examined.rejoins.items() if name in names}
 
@@ -81,9 +82,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     # A silent host is powered on, but does not answer over SSH yet.
     to_boot = examined.off | examined.silent
     if to_boot:
-        # These hosts cannot be checked before the run; a step runs their preflight once they have booted.
-        session.checked |= to_boot
-        session.preflight = partial(_examine_after_boot, session)
+        _postpone_preflight(session, to_boot)
 
     plan = add_node.plan(
         session.cluster,
@@ -98,7 +97,15 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     plan = dns_spread.add_to_join(session, plan)
     plan = file_sources.add_to_plan(session.cluster, state, plan)
     plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
-    return plan.model_copy(update={"marks": kept_marks.read(session.kube, joining)})
+    saved_labels_and_taints = kept_marks.read(session.kube, joining)
+    return plan.model_copy(update={"marks": saved_labels_and_taints})
+
+
+def _postpone_preflight(session: Session, to_boot: frozenset[str]) -> None:
+    """Let a step run the preflight of the hosts named in ``to_boot``, once they have booted."""
+    # The checks before the run skip the hosts that count as checked.
+    session.checked |= to_boot
+    session.preflight = partial(_examine_after_boot, session)
 
 
 def _examine_after_boot(session: Session, hosts: Sequence[Host]) -> tuple[Finding, ...]:

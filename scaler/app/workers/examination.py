@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import networks, preflight
@@ -13,13 +14,14 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
 from scaler.install.reference import binaries
 from scaler.model.summaries import host_list
+from scaler.plan import refused as refused_commands
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeBuild, NodeState
-from scaler.plan.refused import must_be_possible
 from scaler.preflight import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
+    from concurrent.futures import Future
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
@@ -37,7 +39,7 @@ class Examination(NamedTuple):
 
     host_states: Mapping[str, NodeState]
     findings: tuple[Finding, ...]
-    existing: NetworkSnapshot = NetworkSnapshot()
+    network: NetworkSnapshot = NetworkSnapshot()
     build: NodeBuild = add_node.TEMPLATES
     off: frozenset[str] = frozenset()
     silent: frozenset[str] = frozenset()
@@ -55,8 +57,8 @@ def examine(
 ) -> Examination:
     """Verify the binaries, read the network, and probe the hosts that are not workers yet, all in parallel.
 
-    Hosts that are off are not probed, unless they should have ``booted`` by now. Without ``keep_going``, one host
-    that fails preflight ends the change.
+    ``booted`` means that the run has powered the hosts on; otherwise hosts that are off are not probed.
+    Without ``keep_going``, one refused login ends the examination.
     """
     installer = session.installer.workers
     host_states = {host.name: add_node.node_state(host, session.cluster, state) for host in hosts}
@@ -65,33 +67,28 @@ def examine(
     existing_nodes = [host for host in hosts if not host_states[host.name].needs_join]
     rejoin_finder = RejoinFinder(session, state)
     rejoin_finder.inspect(existing_nodes)
-    for finding in rejoin_finder.findings:
-        host_states[finding.host] = NodeState.UNFINISHED
+    nodes_to_repair = [finding.host for finding in rejoin_finder.findings]
+    for name in nodes_to_repair:
+        host_states[name] = NodeState.UNFINISHED
 
     candidates = [host for host in hosts if host_states[host.name] is not NodeState.PRESENT]
     if not candidates:
         return Examination(host_states, findings=())
     joining = [host for host in candidates if host_states[host.name].needs_join]
     if joining:
-        must_be_possible(session.cluster, "add-node")
+        refused_commands.must_be_possible(session.cluster, "add-node")
 
     # On an adopted cluster, report a wrong login before the slow work on the programs of the worker model.
     model = installer.usable_model()
     refused_logins = binaries.refused_logins(session.ssh, joining, model.programs) if model else []
-    can_go_on_with_others = keep_going and len(refused_logins) != len(candidates)
-    if refused_logins and not can_go_on_with_others:
+    all_are_refused = len(refused_logins) == len(candidates)
+    if refused_logins and (all_are_refused or not keep_going):
         return Examination(host_states, findings=tuple(refused_logins))
 
     with Threads(2) as pool:
         build_task = pool.submit(installer.prepare_build, session, state, candidates, progress, joining=bool(joining))
         network_task = pool.submit(networks.inspect, session, state, without=[host.name for host in candidates])
-
-        def wait_for_network() -> NetworkSnapshot:
-            # The checks read the build's programs, so wait for the build too.
-            # exception() waits without raising the build's error; result() raises it at the end.
-            build_task.exception()
-            return network_task.result()
-
+        wait_for_network = partial(_network_after_build, network_task, build_task)
         progress("examining " + host_list(host.name for host in candidates))
         power_readings = {} if booted else power.read_all(session.cluster, joining)
         probed = _probe(session, state, candidates, power_readings, model, wait_for_network)
@@ -106,12 +103,19 @@ def examine(
     return Examination(
         host_states,
         findings=_collect_findings(session, joining, probed, rejoin_finder),
-        existing=network_task.result(),
+        network=network_task.result(),
         build=build_task.result(),
         off=probed.off,
         silent=probed.silent,
         rejoins=rejoin_finder.rejoins,
     )
+
+
+def _network_after_build(network_task: Future[NetworkSnapshot], build_task: Future[NodeBuild]) -> NetworkSnapshot:
+    """Return the network once the build has finished too, since the checks of preflight read the build's programs."""
+    # exception() waits without raising the build's error, which examine() raises at its end.
+    build_task.exception()
+    return network_task.result()
 
 
 class _ProbedHosts(NamedTuple):
@@ -158,15 +162,15 @@ def _with_power_findings(
     # A silent host may still be booting, so it gets a warning instead of a refusal.
     findings = [finding for finding in preflight_findings if finding.host not in silent]
     for name, reading in power_readings.items():
+        bmc_error = reading.why
+        remedy = reading.next
         if name in silent:
             message = "it is on, but SSH does not answer yet"
-            findings.append(Finding(check="power", host=name, message=message, remedy=reading.next, warning=True))
-        elif reading.why:
-            # ``why`` says why the BMC gave no power state. That is only a warning if the host answers over SSH.
-            answers = name not in unreachable
-            findings.append(
-                Finding(check="power", host=name, message=reading.why, remedy=reading.next, warning=answers)
-            )
+            findings.append(Finding(check="power", host=name, message=message, remedy=remedy, warning=True))
+        elif bmc_error:
+            # An unknown power state is only a warning if the host answers over SSH.
+            is_reachable = name not in unreachable
+            findings.append(Finding(check="power", host=name, message=bmc_error, remedy=remedy, warning=is_reachable))
     return findings, silent
 
 
@@ -183,5 +187,5 @@ def _collect_findings(
         if finding.host in to_install or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
     ]
     answering = [host for host in joining if host.name not in probed.off and host.name not in probed.silent]
-    installer_errors = session.installer.workers.refuse_hosts(session.ssh, answering)
-    return (*applicable, *rejoin_finder.findings, *preflight.system_findings(installer_errors))
+    errors_of_incompatible_hosts = session.installer.workers.refuse_hosts(session.ssh, answering)
+    return (*applicable, *rejoin_finder.findings, *preflight.system_findings(errors_of_incompatible_hosts))

@@ -63,8 +63,9 @@ class JoinRecorder:
         for name in self._joining.intersection(event.hosts):
             if event.kind == "host-failed" and not has_tag(event.step, "needs-only-api"):
                 self._failed[name] = FailedJoin(address=self._plan.host(name).address, run=event.run, at=event.at)
-            # "host-left" without a step means that no rollback was tried: the next run finishes this join.
-            if event.kind == "host-left" and not event.step:
+            rollback_was_not_tried = event.kind == "host-left" and not event.step
+            if rollback_was_not_tried:
+                # The next run finishes this join, so it does not count as failed.
                 self._failed.pop(name, None)
 
     def record(self, kube: Kube, outcome: Outcome) -> Outcome:
@@ -73,19 +74,12 @@ class JoinRecorder:
         Returns ``outcome`` with the failed hosts that other hosts could replace, under the measure FAILED_JOINS.
         If the ConfigMap cannot be updated, the outcome also gets a warning.
         """
-        step_error_by_host = outcome.causes
-        not_rolled_back = outcome.left
-        # An error of the API server is not the fault of a host.
-        excused = {
-            name for name, error in step_error_by_host.items() if isinstance(error, KubeError | SilentServerError)
-        }
-        failed = {name: record for name, record in self._failed.items() if name not in excused}
-        # Another host does not help if a whole step raised an error.
-        # A host that was not rolled back keeps its place in the unfinished run.
-        replaceable = [name for name in failed if name not in step_error_by_host and name not in not_rolled_back]
+        failed = self._failures_caused_by_hosts(outcome)
+        replaceable = [name for name in failed if _is_replaceable(name, outcome)]
         if replaceable:
             outcome = replace(outcome, measures={**outcome.measures, FAILED_JOINS: replaceable})
-        joined = set(outcome.succeeded).intersection(self._plan.hosts_of("adds-node", "smoke-tests"))
+        hosts_with_join_steps = self._plan.hosts_of("adds-node", "smoke-tests")
+        joined = set(outcome.succeeded).intersection(hosts_with_join_steps)
         try:
             if failed:
                 _store(kube, failed)
@@ -95,6 +89,24 @@ class JoinRecorder:
             warning = f"the list of failed joins in ConfigMap {NAMESPACE}/{NAME} is not updated: {e.message}"
             return replace(outcome, warnings=(*outcome.warnings, warning))
         return outcome
+
+    def _failures_caused_by_hosts(self, outcome: Outcome) -> dict[str, FailedJoin]:
+        """Return the failed joins by host name, except those that an error of the API server caused."""
+        step_error_by_host = outcome.causes
+        failures = {}
+        for name, failed_join in self._failed.items():
+            api_server_failed = isinstance(step_error_by_host.get(name), KubeError | SilentServerError)
+            if not api_server_failed:
+                failures[name] = failed_join
+        return failures
+
+
+def _is_replaceable(name: str, outcome: Outcome) -> bool:
+    """Return whether another host could join in place of the failed host ``name``."""
+    whole_step_failed = name in outcome.causes
+    # A host that was not rolled back keeps its place in the unfinished run.
+    was_rolled_back = name not in outcome.left
+    return was_rolled_back and not whole_step_failed
 
 
 def _store(kube: Kube, failed: dict[str, FailedJoin]) -> None:
