@@ -18,7 +18,7 @@ from scaler.gateways.ssh import host_script
 from scaler.install.installer import node_installer
 from scaler.install.transfer import Transfer
 from scaler.model.run_state import RunState
-from scaler.steps.base import add_measure, run_playbook, without
+from scaler.steps.base import add_measure, run_playbook
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -28,52 +28,62 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
-    FilesOf = Callable[[Host], Sequence[HostFile]]
+    ListFiles = Callable[[Host], Sequence[HostFile]]
 
 # By host: a file that is locked while the host's binaries are being sent.
 SEND_LOCKS = RunState[dict[str, str]](lambda _: {})
 
 
-def start(context: StepContext, hosts: Sequence[Host], files: FilesOf, *, of_node: bool = True) -> None:
-    """Start to send ``files(host)`` to each host in the background, in one thread per architecture.
+def start(context: StepContext, hosts: Sequence[Host], list_files: ListFiles, *, of_node: bool = True) -> None:
+    """Start to send ``list_files(host)`` to each host in the background, in one thread per architecture.
 
-    Each thread holds a lock file until it ends; a host that already has such a lock is skipped. ``of_node`` means that
-    the files are a node's binaries and images, which can be copied from a running worker.
+    Each thread holds a lock file until it ends; a host that already has such a lock is skipped.
+    ``of_node`` is true for a node's binaries and images, which can be copied from a running worker.
     """
 
     def send_and_unlock(targets: Sequence[Host], arch: str, lock_descriptor: int) -> None:
         # Closing the file releases the lock for which the installation waits.
         with os.fdopen(lock_descriptor):
-            error = catch_error(lambda: _send(context, targets, arch, files, of_node=of_node))
+            error = catch_error(lambda: _send(context, targets, arch, list_files, are_node_files=of_node))
             if error:
                 context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
 
-    hosts_by_arch: dict[str, list[Host]] = {}
-    locks = context[SEND_LOCKS]
-    for host in without(hosts, locks):
-        arch: str = context.cluster.settings.for_host(host).kubernetes_arch
-        hosts_by_arch.setdefault(arch, []).append(host)
-    for arch, targets in hosts_by_arch.items():
+    lock_path_by_host = context[SEND_LOCKS]
+    hosts_without_transfer = [host for host in hosts if host.name not in lock_path_by_host]
+    for arch, targets in _group_by_arch(context, hosts_without_transfer).items():
         lock_descriptor, lock_path = tempfile.mkstemp(prefix="sending-", dir=context.scratch)
         fcntl.flock(lock_descriptor, fcntl.LOCK_EX)
         context[SEND_LOCKS] |= {host.name: lock_path for host in targets}
         threading.Thread(target=send_and_unlock, args=(targets, arch, lock_descriptor), daemon=True).start()
 
 
-def _send(context: StepContext, hosts: Sequence[Host], arch: str, files: FilesOf, *, of_node: bool) -> None:
+def _group_by_arch(context: StepContext, hosts: Sequence[Host]) -> dict[str, list[Host]]:
+    """Return ``hosts`` by their processor architecture."""
+    hosts_by_arch: dict[str, list[Host]] = {}
+    for host in hosts:
+        arch = context.cluster.settings.for_host(host).kubernetes_arch
+        hosts_by_arch.setdefault(arch, []).append(host)
+    return hosts_by_arch
+
+
+def _send(
+    context: StepContext, hosts: Sequence[Host], arch: str, list_files: ListFiles, *, are_node_files: bool
+) -> None:
     """Send the same files to ``hosts``, which all have the architecture ``arch``, and count the bytes.
 
-    ``of_node`` means that the files are a node's binaries and images; the plan may name a worker to copy them from.
+    For a node's binaries and images (``are_node_files``), the plan may name a worker to copy them from.
     """
+    # The hosts are alike, so the first one stands for all.
     first_host = hosts[0]
     source_worker = None
-    beside_etcd = False
-    if of_node:
+    hosts_run_etcd = False
+    if are_node_files:
         source_name = context.plan.file_sources.get(arch, "")
         source_worker = context.cluster.hosts().get(source_name)
-        beside_etcd = context.is_master(first_host) or first_host in context.cluster.etcd
+        hosts_run_etcd = context.is_master(first_host) or first_host in context.cluster.etcd
+    files = list_files(first_host)
     transfer = Transfer(
-        context.ssh, context.cluster.settings, files(first_host), context.say_in_any_step, beside_etcd=beside_etcd
+        context.ssh, context.cluster.settings, files, context.say_in_any_step, beside_etcd=hosts_run_etcd
     )
     for warning in transfer.run(hosts, source_worker):
         context.warn(warning)
@@ -107,7 +117,9 @@ def install(
 def finish(context: StepContext, hosts: Iterable[Host]) -> None:
     """Wait until nothing is being sent to ``hosts``."""
     for host in hosts:
-        wait_until_sent(context[SEND_LOCKS].pop(host.name, ""))
+        # A transfer holds its lock file until it ends. The path is empty for a host without a transfer.
+        lock_path = context[SEND_LOCKS].pop(host.name, "")
+        wait_until_sent(lock_path)
 
 
 def undo(context: StepContext, host: Host) -> None:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import StepContext
 
 # Keepalived needs two failed checks, or three missing advertisements, to move the VIP.
-SECONDS = 15.0
+TAKEOVER_SECONDS = 15.0
 LOOPBACK = "lo"
 
 
@@ -45,7 +45,7 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
     if not down_hosts or context.cluster.settings.balancer_on_each_node:
         return
     names = ", ".join(host.name for host in down_hosts)
-    others = other_balancers(context, *down)
+    others = other_balancers(context, *down.keys())
     any_unreachable = any(isinstance(cause, UnreachableError) for cause in down.values())
     error_type = UnreachableError if any_unreachable else StepError
     causes = "".join(f"\n{cause.with_hint}" for cause in down.values())
@@ -54,10 +54,13 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
             f"no load balancer can be changed:{causes}",
             hint=f"repair {names}, or set up a new load balancer: scaler add-loadbalancer HOST",
         )
-    if why := wait_while(context.clock, lambda: _why_in_use(context, down_hosts, others), timeout=SECONDS, every=1.0):
+    why_in_use = wait_while(
+        context.clock, lambda: _why_in_use(context, down_hosts, others), timeout=TAKEOVER_SECONDS, every=1.0
+    )
+    if why_in_use:
         vip_advice = " while Keepalived runs on the others" if context.cluster.settings.vip else ""
         raise error_type(
-            f"{names} cannot be left out of this change, since {why}; the last contact failed:{causes}",
+            f"{names} cannot be left out of this change, since {why_in_use}; the last contact failed:{causes}",
             hint=f"repair {names}, or power off {names}{vip_advice}; then run the same command again",
         )
 

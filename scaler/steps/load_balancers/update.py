@@ -50,25 +50,31 @@ class ValidateLoadBalancers(NoUndo):
         return [f"Let each load balancer ({settings.loadbalancer}) validate its new configuration; nothing is changed."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Validate the configuration with the new masters on each load balancer; raises StepError if it is invalid.
-
-        If every worker runs a load balancer, all have the same configuration, so the first reachable one is enough.
-        """
-        driver = driver_of(context)
+        """Validate the load balancers' configuration with ``hosts`` as new masters; raises StepError if invalid."""
         balancers = serving_balancers(context)
-        failures: Failures = {}
         masters = [*context.masters, *hosts]
-        if driver.everywhere:
-            for balancer in balancers:
-                failures = driver.validate(clients(context), [balancer], masters)
-                if not any(is_lost(why) for why in failures.values()):
-                    break
-        else:
-            failures = driver.validate(clients(context), balancers, masters)
+        failures = _validate(context, balancers, masters)
         # A lost connection says nothing about the configuration.
-        if not all(is_lost(why) for why in failures.values()):
+        rejections = [why for why in failures.values() if not is_lost(why)]
+        if rejections:
             raise StepError("\n".join(f"{name}: {why}" for name, why in failures.items()))
         return {}
+
+
+def _validate(context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host]) -> Failures:
+    """Let ``balancers`` validate a configuration with ``masters`` as the backends; return the failures."""
+    driver = driver_of(context)
+    each_worker_has_balancer = driver.everywhere
+    if not each_worker_has_balancer:
+        return driver.validate(clients(context), balancers, masters)
+    # All workers have the same configuration, so the first reachable one is enough.
+    failures: Failures = {}
+    for balancer in balancers:
+        failures = driver.validate(clients(context), [balancer], masters)
+        was_unreachable = any(is_lost(why) for why in failures.values())
+        if not was_unreachable:
+            break
+    return failures
 
 
 VALIDATE_LOAD_BALANCERS = ValidateLoadBalancers()
@@ -86,7 +92,8 @@ class UpdateLoadBalancers(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
-        if not context.plan.adds_to:
+        is_repair = not context.plan.adds_to
+        if is_repair:
             # A repair adds no host, so there is nothing to restore.
             outdated_balancers = _outdated(context, context.masters)
             set_backends(context, outdated_balancers, context.masters, former=[])
@@ -114,22 +121,29 @@ def set_backends(
 
     If an update fails, the load balancers changed so far get the ``former`` masters back, and StepError is raised.
     """
-    driver = driver_of(context)
-    updated = []
-    if driver.everywhere:
+    each_worker_has_balancer = driver_of(context).everywhere
+    if each_worker_has_balancer:
         _set_in_batches(context, balancers, masters, former)
         return
+    attempted = []
     try:
         for balancer in vip_holder_last(context, balancers):
             context.say(f"{balancer.name}: setting the backends to {_names(masters)}")
-            updated.append(balancer)
-            with unless_down(context, balancer, reloads=True):
-                must_set_backends(driver, clients(context), balancer, masters)
-                must_serve(context, balancer, masters)
-            must_answer(context)
+            attempted.append(balancer)
+            _update_and_verify(context, balancer, masters)
     except ScalerError as e:
-        restore_errors = _restore(context, updated, former)
+        restore_errors = _restore(context, attempted, former)
         raise StepError("\n".join([e.message, *restore_errors]), hint=e.hint) from e
+
+
+def _update_and_verify(context: StepContext, balancer: Balancer, masters: Sequence[Host]) -> None:
+    """Make ``masters`` the backends of ``balancer``; verify that it serves them, and that the API still answers."""
+    driver = driver_of(context)
+    # An error in this block is suppressed if the load balancer's host turns out to be unreachable.
+    with unless_down(context, balancer, reloads=True):
+        must_set_backends(driver, clients(context), balancer, masters)
+        must_serve(context, balancer, masters)
+    must_answer(context)
 
 
 def _names(hosts: Sequence[Host | Balancer]) -> str:

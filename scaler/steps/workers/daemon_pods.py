@@ -41,25 +41,33 @@ def report(context: RunContext, names: Sequence[str], *, were_tainted: bool = Fa
 
     If the nodes had the startup taint, first wait for the pods that could not start until the taint was removed.
     """
-    unready: dict[str, list[UnreadyPod]] = {}
-
+    timeout = UNTAINTED_SECONDS if were_tainted else 0
+    unready_by_node: dict[str, list[UnreadyPod]] = {}
     try:
-        running = daemonsets.running(context.kube)
-        templates = [daemonset.template for daemonset in running]
-        delayed_daemonsets = {template.key for template in templates if not tolerates(template, startup_taint.TAINT)}
+        running_daemonsets = daemonsets.running(context.kube)
 
-        def delayed_pod_is_starting() -> bool:
-            """Read the pods again into ``unready``; return whether a pod that the taint delayed is still starting."""
-            unready.update(_read_unready(context.kube, running, names))
-            pods = chain.from_iterable(unready.values())
-            return any(not pod.failed and pod.daemonset in delayed_daemonsets for pod in pods)
+        def refresh_and_check_for_delay() -> bool:
+            unready_by_node.update(_read_unready(context.kube, running_daemonsets, names))
+            return _any_delayed_by_taint(unready_by_node, running_daemonsets)
 
-        timeout = UNTAINTED_SECONDS if were_tainted else 0
-        wait_while(context.clock, delayed_pod_is_starting, timeout=timeout, every=0.5)
+        # The pods are read at least once, even with a timeout of 0.
+        wait_while(context.clock, refresh_and_check_for_delay, timeout=timeout, every=0.5)
     except ScalerError as e:
-        context.warn(f"the pods of DaemonSets are not checked on {shown(host_list(names))}: {e.message}")
-    for name, pods in unready.items():
+        node_list = shown(host_list(names))
+        context.warn(f"the pods of DaemonSets are not checked on {node_list}: {e.message}")
+    for name, pods in unready_by_node.items():
         _warn_of_pods(context, name, pods)
+
+
+def _any_delayed_by_taint(unready_by_node: dict[str, list[UnreadyPod]], running: Sequence[SiteDaemonSet]) -> bool:
+    """Return whether a ``running`` DaemonSet that does not tolerate the startup taint still has a starting pod."""
+    unready_pods = chain.from_iterable(unready_by_node.values())
+    starting_daemonsets = {pod.daemonset for pod in unready_pods if not pod.failed}
+    for daemonset in running:
+        daemonset_name = daemonset.template.key
+        if daemonset_name in starting_daemonsets and not tolerates(daemonset.template, startup_taint.TAINT):
+            return True
+    return False
 
 
 def _warn_of_pods(context: RunContext, name: str, pods: Sequence[UnreadyPod]) -> None:
@@ -118,7 +126,7 @@ class _PodWait:
         return now - first_failure >= scaled(RETRY_SECONDS)
 
 
-def hold_failing(context: RunContext, names: Sequence[str]) -> Failures:
+def require_or_keep_cordoned(context: RunContext, names: Sequence[str]) -> Failures:
     """Return the joining nodes that fail ``require``; they stay cordoned, and are not rolled back."""
     # Every DaemonSet tolerates a cordon, but few tolerate the startup taint.
     context.kube.cordon(names)
@@ -141,17 +149,19 @@ def _untaint(kube: Kube, name: str) -> None:
 
 def _read_unready(kube: Kube, running: Sequence[SiteDaemonSet], names: Sequence[str]) -> dict[str, list[UnreadyPod]]:
     """Return, by node, the pods of the ``running`` DaemonSets that are not Ready; raises the first error."""
-    if not (running and names):
+    if not running or not names:
         return {}
-    by_name = {node.name: node for node in nodes(kube, names)}
+    node_by_name = {node.name: node for node in nodes(kube, names)}
 
     def read_unready_pods(name: str) -> list[UnreadyPod]:
-        return daemonsets.unready_pods(kube, running, by_name[name])
+        return daemonsets.unready_pods(kube, running, node_by_name[name])
 
-    results = run_each(by_name, read_unready_pods, at_once=_NODES_AT_ONCE)
+    pods_or_errors = run_each(list(node_by_name), read_unready_pods, at_once=_NODES_AT_ONCE)
     unready = {}
     for name in names:
-        result = results.get(name, ScalerError(f"the Node {name} was deleted"))
+        if name not in node_by_name:
+            raise ScalerError(f"the Node {name} was deleted")
+        result = pods_or_errors[name]
         if isinstance(result, ScalerError):
             raise result
         unready[name] = result

@@ -12,8 +12,8 @@ from scaler.gateways.local.files import sha256
 from scaler.gateways.ssh import on_each
 from scaler.install.installer import node_installer
 from scaler.steps import send_ahead
-from scaler.steps.base import run_playbook, without
-from scaler.steps.workers.issue_credentials import delete_used_token
+from scaler.steps.base import run_playbook
+from scaler.steps.workers.issue_credentials import delete_token_or_warn
 from scaler.steps.workers.network import pod_networks
 
 if TYPE_CHECKING:
@@ -53,13 +53,13 @@ class InstallNode:
                 failures[host.name] = result.with_hint
             else:
                 variables[host.name] = result | {"scaler_claim": _ownership_claim(context, host)}
-        hosts_to_install = without(hosts, failures)
+        hosts_to_install = [host for host in hosts if host.name not in failures]
         failures |= send_ahead.install(
             context, installer.playbook, group="workers", hosts=hosts_to_install, variables=variables
         )
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.
-            delete_used_token(context, name)
+            delete_token_or_warn(context, name)
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:

@@ -56,7 +56,7 @@ def delete_token(context: StepContext, host: str) -> None:
         context.kube.delete(resources.SECRETS, [f"bootstrap-token-{token_id}"], namespace="kube-system")
 
 
-def delete_used_token(context: StepContext, host: str) -> None:
+def delete_token_or_warn(context: StepContext, host: str) -> None:
     """Delete the bootstrap token of ``host`` if that is possible; otherwise it expires within minutes."""
     try:
         delete_token(context, host)

@@ -17,7 +17,7 @@ from scaler.install.workers import TOKEN_GROUP, TOKEN_IDS, NoCertificateError
 from scaler.model.state import Csr
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
 from scaler.steps.units import failing_units, log_excerpt
-from scaler.steps.workers.issue_credentials import delete_used_token
+from scaler.steps.workers.issue_credentials import delete_token_or_warn
 from scaler.steps.workers.readiness import observe, watched_nodes
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ class JoinKubelets:
             # The wait ends when no join is left unfinished.
             watcher.wait_while(lambda: _advance_joins(context, watcher, joins), timeout=JOIN_SECONDS)
             for host in hosts:
-                delete_used_token(context, host.name)
+                delete_token_or_warn(context, host.name)
             return _explain_failures(context, joins)
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -82,7 +82,8 @@ class _Join:
         self.failure = ""
         self.request_problem = ""
         self.has_serving_certificate = False
-        # Only these requests belong to this join: one that was signed already may be from an earlier node of this name.
+        # The names of this join's requests for a serving certificate. A request that is already signed when it is first
+        # seen is left out, since it may be from an earlier node of the same name.
         self._serving_requests_seen_unsigned: set[str] = set()
         self._context = context
         self._installer = installer
@@ -95,7 +96,7 @@ class _Join:
         self.kubelet_start = pool.submit(installer.start_kubelet, context, host)
 
     @cached_property
-    def expected(self) -> Expected:
+    def allowed_request(self) -> Expected:
         """Return what the kubelet's certificate requests may contain."""
         name = self.host.name
         addresses = self._installer.addresses(self._context, self.host)
@@ -114,7 +115,7 @@ class _Join:
         """Return why the host has not joined: the state of its request, and what the kubelet reports."""
         return "; ".join(part for part in (self.request_problem, self._why_not_ready) if part)
 
-    def inspect(self, node: Node | None) -> None:
+    def update_state(self, node: Node | None) -> None:
         """Record the state of the Node once the kubelet has started, and check that the host is still reachable."""
         now = self._context.clock.monotonic()
         if self.kubelet_start.done():
@@ -165,7 +166,7 @@ class _Join:
             return False
         if csr.spec.signer == SERVING_SIGNER:
             self._serving_requests_seen_unsigned.add(name)
-        problem = _why_unsigned(csr, self.expected)
+        problem = _why_not_approvable(csr, self.allowed_request)
         if problem is None:
             return True
         self.request_problem = f"its request {name} {problem}"
@@ -184,12 +185,14 @@ class _Join:
 
 
 def _advance_joins(context: StepContext, watcher: Watcher, joins: Sequence[_Join]) -> list[_Join]:
-    """Approve new requests and inspect the Nodes; return the hosts that have neither joined nor failed."""
+    """Approve new requests and inspect the Nodes; return the joins that have neither succeeded nor failed."""
     waiting = [join for join in joins if join.waiting]
     _approve_requests(context, watcher, waiting)
-    by_name = watched_nodes(watcher, [join.host.name for join in joins])
+    node_by_name = watched_nodes(watcher, [join.host.name for join in joins])
     for join in waiting:
-        join.inspect(by_name.get(join.host.name))
+        node = node_by_name.get(join.host.name)
+        join.update_state(node)
+    # The updates may have finished some of the joins.
     return [join for join in waiting if join.waiting]
 
 
@@ -216,29 +219,33 @@ def _explain_failure(context: StepContext, join: _Join) -> str:
 
 def _approve_requests(context: StepContext, watcher: Watcher, waiting: Sequence[_Join]) -> None:
     """Approve the pending requests that match the waiting hosts exactly."""
-    by_user: dict[str, _Join] = {}
+    join_by_username: dict[str, _Join] = {}
     for join in waiting:
+        # The reviews below record the problem again if it still exists.
         join.request_problem = ""
         # A kubelet sends its first request with its bootstrap token, and later ones as its node.
         token_id = context[TOKEN_IDS].get(join.host.name, "")
-        by_user[f"system:bootstrap:{token_id}"] = join
-        by_user[f"system:node:{join.host.name}"] = join
+        join_by_username[f"system:bootstrap:{token_id}"] = join
+        join_by_username[f"system:node:{join.host.name}"] = join
     to_approve = []
     for body in watcher.get(resources.CSRS):
-        sender = by_user.get(body["spec"].get("username"))
+        sender = join_by_username.get(body["spec"].get("username"))
         if sender is None:
             continue
         csr = Csr.model_validate(body)
-        if sender.review(csr):
+        should_approve = sender.review(csr)
+        if should_approve:
             to_approve.append(csr.metadata.name)
     context.kube.approve(to_approve)
 
 
-def _why_unsigned(csr: Csr, expected: Expected) -> str | None:
-    """Return why a request has no certificate; None if it is valid and only waits for approval."""
+def _why_not_approvable(csr: Csr, expected: Expected) -> str | None:
+    """Return why an unsigned request cannot be approved; None if it is pending and has the ``expected`` content."""
     if csr.pending:
-        why = refusal(csr, expected)
-        return None if why is None else f"is not approved: {why}"
+        why_refused = refusal(csr, expected)
+        if why_refused is None:
+            return None
+        return f"is not approved: {why_refused}"
     states = []
     for condition in csr.status.conditions:
         detail = f": {condition.message}" if condition.message else ""

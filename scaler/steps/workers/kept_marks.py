@@ -61,7 +61,8 @@ def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
         return {}
     host_by_config_map = {_config_map_name(host): host.name for host in hosts}
     marks = {}
-    for config_map in kube.get(resources.CONFIG_MAPS, host_by_config_map, namespace=_NAMESPACE):
+    config_map_names = list(host_by_config_map)
+    for config_map in kube.get(resources.CONFIG_MAPS, config_map_names, namespace=_NAMESPACE):
         name = config_map["metadata"]["name"]
         text = config_map.get("data", {}).get(_KEY, "{}")
         try:
@@ -72,7 +73,7 @@ def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
 
 
 def forget(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
-    """Delete the ConfigMap of each of the ``hosts`` that has ``marks``."""
+    """Delete the ConfigMap of each of the ``hosts`` that has an entry in ``marks``."""
     names = [_config_map_name(host) for host in hosts if host.name in marks]
     kube.delete(resources.CONFIG_MAPS, names, namespace=_NAMESPACE)
 

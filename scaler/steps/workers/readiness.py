@@ -36,12 +36,14 @@ def observe(context: StepContext, name: str, node: Node | None) -> float:
         context[_READY_SINCE].pop(name, None)
         return 0.0
     now = context.clock.monotonic()
-    latest_transition = node.ready_changed
-    ready_since, recorded_transition = context[_READY_SINCE].get(name, (now, latest_transition))
-    if recorded_transition != latest_transition:
-        # The Node was not Ready at some time between two observations.
-        ready_since = now
-    context[_READY_SINCE][name] = (ready_since, latest_transition)
+    last_transition_time = node.ready_changed
+    ready_since = now
+    if name in context[_READY_SINCE]:
+        recorded_ready_since, recorded_transition_time = context[_READY_SINCE][name]
+        # A new transition time would mean that the Node was not Ready at some time between two observations.
+        if recorded_transition_time == last_transition_time:
+            ready_since = recorded_ready_since
+    context[_READY_SINCE][name] = (ready_since, last_transition_time)
     return now - ready_since
 
 

@@ -16,7 +16,7 @@ from scaler.install.installer import node_installer
 from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
-from scaler.model.rejoin import ABSENT, BEFORE_ANNOTATION, CORDONED, SCHEDULABLE, Rejoin, overlaps
+from scaler.model.rejoin import ABSENT, BEFORE_ANNOTATION, CORDONED, SCHEDULABLE, overlaps
 from scaler.model.state import Node
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -58,7 +58,7 @@ class RegisterNodes:
         if plan.rejoins:
             lines.append("Keep a Node that exists: cordon it, and give a master's Node its role and taints.")
         for host in plan.hosts:
-            if words := _marks(plan, settings, host).words:
+            if words := _marks_without_role(plan, settings, host).words:
                 lines.append(f"Set on the Node {host.name}: {', '.join(words)}.")
         return lines
 
@@ -68,10 +68,10 @@ class RegisterNodes:
         existing = nodes(context.kube, names)
         missing = without(hosts, {node.name for node in existing})
         # Hosts that keep their old pod CIDRs come first, before the controller manager can give these CIDRs away.
-        missing.sort(key=lambda host: not _kept_cidrs(context.plan, host))
+        missing.sort(key=lambda host: 0 if _kept_cidrs(context.plan, host) else 1)
         _kept_cidrs_must_be_free(context, missing)
         # The binaries are sent in the background while the next steps run.
-        new_hosts = without(missing, context.plan.rejoins)
+        new_hosts = [host for host in missing if host.name not in context.plan.rejoins]
         send_ahead.start_for_nodes(context, new_hosts)
         _claim_existing_nodes(context, hosts, existing)
         _create_nodes(context, missing, joining=names)
@@ -106,7 +106,8 @@ def _claim_existing_nodes(context: StepContext, hosts: Sequence[Host], existing:
     """
     existing_names = {node.name for node in existing}
     for host in hosts:
-        if host.name in existing_names and host.name in context.plan.rejoins:
+        joins_again = host.name in context.plan.rejoins
+        if joins_again and host.name in existing_names:
             # A rollback needs the earlier state of a Node whose host joins again.
             context.kube.retry_on_conflict(partial(_record_state_and_cordon, context, host))
     _delete_old_test_namespaces(context, existing)
@@ -116,8 +117,8 @@ def _claim_existing_nodes(context: StepContext, hosts: Sequence[Host], existing:
 
 
 def _delete_old_test_namespaces(context: StepContext, existing: Sequence[Node]) -> None:
-    """Delete the smoke-test namespaces of the runs that the annotations of the ``existing`` Nodes name."""
-    # A run that was killed may have left its namespace. Its bootstrap tokens expire by themselves.
+    """Delete the smoke-test namespaces of the earlier runs that annotated the ``existing`` Nodes."""
+    # A run that was killed may have left its namespace.
     earlier_runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in existing}
     namespaces = [verification_namespace(run) for run in sorted(earlier_runs) if run]
     context.kube.delete(resources.NAMESPACES, namespaces)
@@ -129,18 +130,27 @@ def _create_nodes(context: StepContext, missing: Sequence[Host], joining: Sequen
     An earlier removal may have denied a ``joining`` node access to the API, so that access is restored first.
     """
     names_to_taint = startup_taint.choose_nodes(context.kube, context.plan, context.say)
-    was_denied = node_access.admit(context.kube, joining)
+    access_was_restored = node_access.admit(context.kube, joining)
+
+    def is_stale_denial(error: Exception) -> bool:
+        # The webhook that denied the access still applies until the API server notices its deletion.
+        return access_was_restored and isinstance(error, WebhookError)
+
     for host in missing:
         node = _build_node(context, host, tainted=host.name in names_to_taint)
         create = partial(context.kube.create, [node])
-        # The webhook that kept a node out applies until the API server notices its deletion.
-        retry(context.clock, create, when=lambda e: was_denied and isinstance(e, WebhookError), attempts=5)
+        retry(context.clock, create, when=is_stale_denial, attempts=5)
 
 
 def _wait_for_cidrs(context: StepContext, names: Sequence[str]) -> Failures:
     """Wait until the controller manager has given each Node a pod CIDR; return the Nodes that get none."""
     watcher = Watcher(context.kube, context.clock)
-    without_cidr = watcher.wait_while(lambda: _read_cidrs(context, watcher, names), timeout=CIDR_SECONDS)
+
+    def nodes_without_cidr() -> list[str]:
+        _record_cidrs(context, watcher, names)
+        return [name for name in names if name not in context[POD_CIDRS]]
+
+    without_cidr = watcher.wait_while(nodes_without_cidr, timeout=CIDR_SECONDS)
     why = (
         f"no pod CIDR after {limit_text(CIDR_SECONDS)}: check for CIDRNotAvailable in the events "
         "(scaler kubectl -- get events), and whether the controller manager runs"
@@ -158,7 +168,9 @@ def _revoke_access(context: StepContext, host: Host) -> None:
 
 def _kept_cidrs(plan: Plan, host: Host) -> tuple[str, ...]:
     """Return the pod CIDRs that a host which joins again keeps; none for a new host."""
-    return plan.rejoins.get(host.name, Rejoin()).kept_cidrs
+    if host.name not in plan.rejoins:
+        return ()
+    return plan.rejoins[host.name].kept_cidrs
 
 
 def _kept_cidrs_must_be_free(context: StepContext, hosts: Sequence[Host]) -> None:
@@ -212,12 +224,11 @@ def _taints_for_master(context: StepContext, host: Host, current: Sequence[dict[
     return kept + [taint.model_dump(exclude_defaults=True) for taint in master_taints]
 
 
-def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> list[str]:
-    """Record the pod CIDRs of the Nodes; return the names of the Nodes that have no pod CIDR yet."""
+def _record_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> None:
+    """Record in the context the pod CIDRs that the Nodes ``names`` have so far."""
     for node in watched_nodes(watcher, names).values():
         if node.spec.pod_cidr:
             context[POD_CIDRS][node.name] = ",".join(node.spec.pod_cidrs)
-    return [name for name in names if name not in context[POD_CIDRS]]
 
 
 def _must_run_cni_operator(plan: Plan, settings: Settings) -> bool:
@@ -230,7 +241,7 @@ def _needs_cidr(plan: Plan, settings: Settings) -> bool:
     return cni.driver_for(settings.cni).needs_pod_cidr or node_installer(plan).uses_pod_cidr
 
 
-def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
+def _marks_without_role(plan: Plan, settings: Settings, host: Host) -> Marks:
     """Return the Node's labels, taints and annotations from three sources, of which the last wins."""
     from_installer = node_installer(plan).marks
     from_plan = plan.marks.get(host.name, Marks())
@@ -245,21 +256,27 @@ def _all_marks(context: StepContext, host: Host) -> Marks:
     """Return the Node's labels, taints and annotations, including the role of a master."""
     plan = context.plan
     settings = context.cluster.settings
-    marks = _marks(plan, settings, host)
+    marks = _marks_without_role(plan, settings, host)
     # A master gets the default marks of its role only if the plan has not copied marks from the other masters.
-    if context.is_master(host) and host.name not in plan.marks:
+    has_copied_marks = host.name in plan.marks
+    if context.is_master(host) and not has_copied_marks:
         marks |= node_installer(plan).master_marks(settings)
     return marks
+
+
+def _split_cidrs(text: str) -> list[str]:
+    """Return the CIDRs in ``text``, which are separated by commas or spaces; none if ``text`` is empty."""
+    return text.replace(",", " ").split()
 
 
 def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str, Any]:
     """Return the Node to create for ``host``; if ``tainted``, it has the startup taint in place of a cordon."""
     comma_separated_cidrs = node_installer(context.plan).pod_cidrs.get(host.name, "")
-    planned_cidrs = comma_separated_cidrs.replace(",", " ").split()
+    planned_cidrs = _split_cidrs(comma_separated_cidrs)
     cidrs = _kept_cidrs(context.plan, host) or planned_cidrs
     marks = _all_marks(context, host)
     if host.name in context.plan.rejoins:
-        # Record for a rollback that the host had no Node before this run.
+        # The host was a node before, but its Node object is missing. A rollback needs to know that earlier state.
         marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})
     if tainted:
         marks |= Marks(taints=(startup_taint.TAINT,))

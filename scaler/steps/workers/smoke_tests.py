@@ -63,12 +63,13 @@ def run_smoke_tests(
 ) -> Failures:
     """Test the nodes ``names``, with some ``existing`` nodes as peers; return the faults of the tested nodes.
 
+    The nodes ``least_preferred`` are the last choice as peers. ``hosts`` are the inventory's hosts, by name.
     Checks that did not run are recorded in the context. Raises UntestedError if the cluster lets no test run, unless
     the plan allows that.
     """
     peers = choose_peers(context.kube, names, existing, least_preferred, hosts)
-    for fault in peers.faulty.values():
-        context.warn(fault)
+    for faulty_peer_warning in peers.faulty.values():
+        context.warn(faulty_peer_warning)
     try:
         dns_caches = dns.wait_for_caches(context.kube, context.clock, names)
         run_checks = partial(_run_checks, context, names, peers, existing, dns_caches)
@@ -83,7 +84,7 @@ def run_smoke_tests(
     results = [_with_dns_cache_state(result, dns_caches.get(result.node)) for result in results]
 
     passed = [result for result in results if not result.failed]
-    _warn_of_cluster_faults(context, passed)
+    _warn_of_unverified_features(context, passed)
     old_nodes = {node.name for node in existing} - set(names)
     for result in passed:
         _record_skipped_checks(context, result, old_nodes)
@@ -137,7 +138,8 @@ def _excuse_blocked_addresses_on_master(context: RunContext, result: NodeResult)
     failure = result.find(REACHES_ADDRESSES.name, "failed")
     if failure is None:
         return result
-    is_master = any(node.is_master for node in nodes(context.kube, [result.node]))
+    matching_nodes = nodes(context.kube, [result.node])
+    is_master = any(node.is_master for node in matching_nodes)
     if not is_master:
         return result
     excused_check = failure.model_copy(update={"outcome": "not run"})
@@ -146,25 +148,29 @@ def _excuse_blocked_addresses_on_master(context: RunContext, result: NodeResult)
 
 def _basic_checks(results: Iterable[Result]) -> tuple[Result, ...]:
     """Return ``results`` without the checks of DNS, of the second IP family and of verify_addresses."""
-    return tuple(result for result in results if result.check not in cluster_faults.CHECKS)
+    extra_check_names = cluster_faults.CHECKS
+    return tuple(result for result in results if result.check not in extra_check_names)
 
 
 def _without_repeated_problems(result: NodeResult) -> NodeResult:
-    """Return ``result`` without the checks that only repeat the problem of a basic check.
-
-    If a basic check failed, only the basic checks are kept. Otherwise, a further check (such as that of DNS) is
-    dropped if it gives the same reason as a basic check that did not run.
-    """
-    basic_result = result.model_copy(update={"checks": _basic_checks(result.checks)})
+    """Return ``result`` without the extra checks (such as DNS) that only repeat the problem of a basic check."""
+    basic_checks = _basic_checks(result.checks)
+    basic_result = result.model_copy(update={"checks": basic_checks})
     if basic_result.failed:
+        # The failure of a basic check makes all extra checks meaningless.
         return basic_result
-    reported_reasons = {check.reason for check in basic_result.not_run}
-    independent_checks = [check for check in result.checks if check.reason not in reported_reasons]
+    # Add the extra checks again, except those whose reason a skipped basic check already gives.
+    extra_checks = [check for check in result.checks if check not in basic_checks]
+    known_reasons = {check.reason for check in basic_result.not_run}
+    independent_checks = [check for check in extra_checks if check.reason not in known_reasons]
     return basic_result.with_checks(independent_checks)
 
 
 def _with_dns_cache_state(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
-    """Return ``result`` with the state of the node's DNS cache, if the check of DNS failed or the cache is faulty."""
+    """Return ``result`` with its DNS check rewritten to include the message about the node's DNS cache.
+
+    Nothing changes unless that check failed or the cache is faulty.
+    """
     if cache is None:
         return result
     dns_failure = result.find(DNS_ANSWERS.name, "failed")
@@ -176,29 +182,33 @@ def _with_dns_cache_state(result: NodeResult, cache: dns.DnsCache | None) -> Nod
         return result
     # An excused cache is not the node's fault: for example, it is Ready on no node at all.
     outcome = "not run" if cache.excused else "failed"
-    return result.with_checks([Result(check=DNS_ANSWERS.name, group="dns", outcome=outcome, reason=reason)])
+    rewritten_check = Result(check=DNS_ANSWERS.name, group="dns", outcome=outcome, reason=reason)
+    return result.with_checks([rewritten_check])
 
 
 def _excuse_missing_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
     """Count a failed check of DNS as not run if the node lacks its DNS cache through no fault of its own."""
-    if cache and cache.excused:
+    node_is_not_at_fault = cache is not None and cache.excused
+    if node_is_not_at_fault:
+        # For such a cache, this changes the outcome of the DNS check from "failed" to "not run".
         return _with_dns_cache_state(result, cache)
     return result
 
 
 def _record_skipped_checks(context: RunContext, result: NodeResult, old_nodes: set[str]) -> None:
-    """Leave the node's basic checks that did not run for a later ``scaler verify``."""
+    """Record the node's basic checks that did not run, so that a later ``scaler verify`` runs them."""
     skipped = _basic_checks(result.not_run)
     if not skipped:
-        # All basic checks ran, but the network checks count as not run if none of the node's peers was an old node.
-        result = old_peer.require_old_peer(result, old_nodes, "no old node runs a test pod")
-        skipped = _basic_checks(result.not_run)
+        # New nodes that reach each other may still be cut off from the cluster. So the stricter result marks the checks
+        # between nodes as "not run" unless one of the ``old_nodes`` took part.
+        stricter_result = old_peer.require_old_peer(result, old_nodes, why="no old node runs a test pod")
+        skipped = _basic_checks(stricter_result.not_run)
     if skipped:
         check_names = ", ".join(check.check for check in skipped)
         _leave_for_verify(context, result.node, check_names, skipped[0].reason)
 
 
-def _warn_of_cluster_faults(context: RunContext, results: Sequence[NodeResult]) -> None:
+def _warn_of_unverified_features(context: RunContext, results: Sequence[NodeResult]) -> None:
     """Warn if DNS, the second IP family or the access to verify_addresses could not be verified on a node."""
     _warn_of_skipped_group(context, results, group="dns", feature="DNS")
     _warn_of_skipped_group(context, results, group="dual-stack", feature="the second IP family")
@@ -239,7 +249,8 @@ def _run_checks(
     """
     scratch = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     features = _read_features(context, names)
-    verification = Verification(scratch, features, checks.checks(), image=context.verify_image, quick=True)
+    all_checks = checks.checks()
+    verification = Verification(scratch, features, all_checks, image=context.verify_image, quick=True)
     results: list[NodeResult] = []
     try:
         # The namespace may still be terminating after the tests of earlier hosts of this run.
@@ -254,9 +265,9 @@ def _run_checks(
         results = cluster_faults.recheck(verification, results, old_nodes, context.verify_addresses)
         _warn_of_single_stack_pods(context, verification, results)
     except ScalerError as e:
-        if not results:
+        first_round_finished = bool(results)
+        if not first_round_finished:
             raise
-        # The error came after the first round of checks, so the results so far still count.
         context.warn(f"the network checks were not repeated with other nodes: {e.message}")
     finally:
         _clean_up_or_warn(context, scratch.namespace)
@@ -276,9 +287,11 @@ def _read_features(context: RunContext, names: Sequence[str]) -> ClusterFeatures
 
 def _recheck_network(verification: Verification, results: list[NodeResult], peers: Peers) -> list[NodeResult]:
     """Return ``results`` after repeating the network checks that might pass with another peer."""
-    if not any(network_faults.is_in_doubt(result) for result in results):
+    another_peer_might_help = any(network_faults.is_in_doubt(result) for result in results)
+    if not another_peer_might_help:
         return results
-    usable_peers = [name for name in (*peers.names, *peers.spare) if name not in verification.unusable]
+    all_peers = peers.names + peers.spare
+    usable_peers = [name for name in all_peers if name not in verification.unusable]
     return network_faults.recheck(verification, results, usable_peers)
 
 
@@ -300,6 +313,7 @@ def _usable_old_nodes(
 def _warn_of_single_stack_pods(context: RunContext, verification: Verification, results: Sequence[NodeResult]) -> None:
     """Warn about nodes whose test pod has one IP family, although Services have two."""
     second_address_check = dual_stack.ADDRESS.name
+    # The outcome "not there" means that the test pod has no address of the second family.
     names = [result.node for result in results if result.find(second_address_check, "not there")]
     if names and verification.second_service_ip:
         _warn_unverified(context, "the second IP family", names, "Services have two families, but no test pod has")
@@ -308,11 +322,13 @@ def _warn_of_single_stack_pods(context: RunContext, verification: Verification, 
 def _warn_of_unusable_peers(context: RunContext, reason_by_node: Mapping[str, str]) -> None:
     """Warn about the first few unusable peers with their reasons, and list the others in one more warning."""
     names = list(reason_by_node)
-    for name in names[:PEERS]:
+    max_detailed_warnings = PEERS
+    for name in names[:max_detailed_warnings]:
         context.warn(f"node {name} cannot take part in the smoke tests: {reason_by_node[name]}")
-    further_names = names[PEERS:]
+    further_names = names[max_detailed_warnings:]
     if further_names:
-        context.warn(f"more nodes cannot take part in the smoke tests: {shown(host_list(further_names))}")
+        node_list = shown(host_list(further_names))
+        context.warn(f"more nodes cannot take part in the smoke tests: {node_list}")
 
 
 def _leave_for_verify(context: RunContext, name: str, skipped_checks: str, why: str) -> None:
@@ -369,11 +385,15 @@ class RunSmokeTests:
 
         if context.cluster.settings.verify_daemonsets == "require":
             stable_new_nodes = [name for name in _joining_nodes(context, names) if name not in failures]
-            failures |= daemon_pods.hold_failing(context, stable_new_nodes)
+            failures |= daemon_pods.require_or_keep_cordoned(context, stable_new_nodes)
 
-        # A unit that fails on the host may explain the failure.
-        failed_hosts = [host for host in hosts if host.name in failures]
-        return {host.name: failures[host.name] + failing_units(context, host) for host in failed_hosts}
+        # A systemd unit that fails on the host may explain the failure.
+        explained_failures = {}
+        for host in hosts:
+            if host.name in failures:
+                failing_units_report = failing_units(context, host)
+                explained_failures[host.name] = failures[host.name] + failing_units_report
+        return explained_failures
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the run's namespace, if a killed run left it."""

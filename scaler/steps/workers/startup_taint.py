@@ -29,11 +29,14 @@ def candidates(plan: Plan) -> set[str]:
     """
     if plan.adds_to != "workers":
         return set()
-    names = {host.name for host in plan.joining if host.pool}
-    if names and node_installer(plan).cordoned_like:
-        # The nodes stay cordoned after their join, as their reference node is.
+    pool_workers = {host.name for host in plan.joining if host.pool}
+    if not pool_workers:
         return set()
-    return names
+    # In an adopted cluster, new nodes are modelled on an existing node. If that node is cordoned, they stay cordoned.
+    new_nodes_stay_cordoned = bool(node_installer(plan).cordoned_like)
+    if new_nodes_stay_cordoned:
+        return set()
+    return pool_workers
 
 
 def choose_nodes(kube: Kube, plan: Plan, say: Callable[[str], None] = lambda _: None) -> set[str]:
@@ -60,11 +63,15 @@ def _reasons_against_taint(kube: Kube) -> list[str]:
         daemonsets = kube.get(resources.DAEMON_SETS)
     except ForbiddenError as e:
         return [e.message]
-    kept_off = [daemonset["metadata"] for daemonset in daemonsets if _is_kept_off(daemonset)]
-    return [f"DaemonSet {metadata['namespace']}/{metadata['name']} does not tolerate it" for metadata in kept_off]
+    reasons = []
+    for daemonset in daemonsets:
+        if _is_network_daemonset_without_toleration(daemonset):
+            metadata = daemonset["metadata"]
+            reasons.append(f"DaemonSet {metadata['namespace']}/{metadata['name']} does not tolerate it")
+    return reasons
 
 
-def _is_kept_off(daemonset: JsonObject) -> bool:
+def _is_network_daemonset_without_toleration(daemonset: JsonObject) -> bool:
     """Return whether the DaemonSet may be part of the network, like a CNI or kube-proxy, and lacks the toleration."""
     spec = daemonset["spec"]["template"]["spec"]
     pod = Pod.model_validate({"metadata": daemonset["metadata"], "spec": spec})
