@@ -45,17 +45,16 @@ class MasterStaged:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
         # The empty list means that no unit is started.
         failures = install_hosts(context, hosts, run=[], staging=True)
-        # The members include the plan's joining hosts, which the inventory does not list yet.
-        joining = without(context.plan.joining, failures) if _gets_member(context) else []
-        members_by_name = {host.name: host for host in (*context.cluster.etcd, *joining)}
-        members = list(members_by_name.values())
+        members = _etcd_hosts_after_join(context, failures)
         running_members = without(members, {host.name for host in hosts})
 
         def test(host: Host) -> None:
             """Check the host's certificates, and its connections to and from etcd's members."""
             _must_have_all_names(context, host)
+            # A member's certificate needs pinning if it is valid, but OpenSSL refuses it.
             needs_pinning = _must_reach_members(context, host, running_members)
-            _must_be_reached_by_members(context, host, without(members, {host.name}), pin=needs_pinning)
+            other_members = without(members, {host.name})
+            _must_be_reached_by_members(context, host, other_members, pin=needs_pinning)
 
         return failures | failures_on(without(hosts, failures), test)
 
@@ -65,15 +64,28 @@ class MasterStaged:
         send_ahead.undo(context, host)
 
 
-def _gets_member(context: StepContext) -> bool:
+def _etcd_hosts_after_join(context: StepContext, failures: Failures) -> list[Host]:
+    """Return the inventory's etcd hosts, and the joining hosts that get a member and have not failed."""
+    hosts_by_name = {host.name: host for host in context.cluster.etcd}
+    if _adds_etcd_members(context):
+        for host in without(context.plan.joining, failures):
+            hosts_by_name[host.name] = host
+    return list(hosts_by_name.values())
+
+
+def _adds_etcd_members(context: StepContext) -> bool:
     """Return whether the new hosts get an etcd member."""
-    return context.plan.adds_to == "etcd" or context.own_etcd
+    if context.plan.adds_to == "etcd":
+        return True
+    # A new master gets a member only if etcd is stacked, that is, runs on the masters.
+    return context.own_etcd
 
 
 def _must_have_all_names(context: StepContext, host: Host) -> None:
     """Raise StepError if a certificate on ``host`` lacks a name or address that the installer requires."""
     group = joined_group(context)
-    for path, required in context.installer.masters.required_names(context.cluster, host, group).items():
+    required_names_by_path = context.installer.masters.required_names(context.cluster, host, group)
+    for path, required in required_names_by_path.items():
         pem = must_run(context, host, ["cat", path], failed=f"{host.name}: {path} cannot be read")
         missing = names.missing(pem.encode(), required)
         if missing:
@@ -89,13 +101,15 @@ def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host
     Raises StepError if a connection fails. Returns whether a member's certificate had to be pinned, which is needed
     for a valid certificate that OpenSSL refuses.
     """
-    tls_files = context.installer.masters.etcd_tls
+    installer = context.installer.masters
     requests: list[https.Request] = []
     for member in members:
-        if _gets_member(context):
-            requests.append(https.Request(address=member.address, port=2380, path="/members", **tls_files(peer=True)))
+        if _adds_etcd_members(context):
+            peer_tls_files = installer.etcd_tls(peer=True)
+            requests.append(https.Request(address=member.address, port=2380, path="/members", **peer_tls_files))
         if context.plan.adds_to == "masters":
-            requests.append(https.Request(address=member.address, port=2379, path="/health", **tls_files(peer=False)))
+            client_tls_files = installer.etcd_tls(peer=False)
+            requests.append(https.Request(address=member.address, port=2379, path="/health", **client_tls_files))
     responses = https.send(context.ssh, host, requests)
     for request, response in zip(requests, responses, strict=True):
         if response.error:
@@ -111,24 +125,26 @@ def _must_be_reached_by_members(context: StepContext, host: Host, members: Seque
 
     With ``pin``, the listener accepts the members' certificates although OpenSSL refuses them.
     """
-    if not _gets_member(context):
+    if not _adds_etcd_members(context):
         return
     tls_files = context.installer.masters.etcd_tls(peer=True)
-    pinned = https.client_certificates(context.ssh, host, members, tls_files) if pin else []
+    pinned_certificates = https.client_certificates(context.ssh, host, members, tls_files) if pin else []
     if _runs_etcd(context, host):
         # An earlier run has started the learner, so no listener is needed. Test only the peer port: a learner
         # answers on its client port only after it has caught up.
-        results = on_each(members, lambda member: _why_unreached(context, member, host, ports=(2380,)))
+        errors_by_member = on_each(members, lambda member: _why_unreached(context, member, host, ports=(2380,)))
     else:
         ports = (2379, 2380)
-        listen = partial(https.listen, context.ssh, host, ports, files=tls_files, path=_PROBE_PATH, pinned=pinned)
+        listen = partial(
+            https.listen, context.ssh, host, ports, files=tls_files, path=_PROBE_PATH, pinned=pinned_certificates
+        )
         with Threads(1) as pool:
             listener = pool.submit(listen, clients=len(members), seconds=LISTEN_SECONDS)
-            results = on_each(members, lambda member: _why_unreached(context, member, host, ports))
+            errors_by_member = on_each(members, lambda member: _why_unreached(context, member, host, ports))
             listener.result()
-    for name, why in results.items():
-        if why:
-            reason = why.message if isinstance(why, ScalerError) else why
+    for name, error in errors_by_member.items():
+        if error:
+            reason = error.message if isinstance(error, ScalerError) else error
             raise StepError(
                 f"{name} does not reach etcd's ports of {host.name}: {reason}",
                 hint=f"check firewalls from {name} to {host.address}, ports 2379 and 2380",

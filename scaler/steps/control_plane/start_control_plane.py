@@ -69,7 +69,8 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
     members = context.etcd.members()
     etcd_servers = {host.name: client_urls(members, first=host) for host in hosts}
     units = [APISERVER, *CONTROLLERS]
-    if context.own_etcd:
+    etcd_runs_on_masters = context.own_etcd
+    if etcd_runs_on_masters:
         units.insert(0, ETCD_UNIT)
 
     def verify(host: Host) -> None:
@@ -81,7 +82,11 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
         inherited.must_equal_the_others(context, host, COMPONENTS)
 
     installer = context.installer.masters
-    failures = failures_on(hosts, lambda host: installer.prepare_restart(context.ssh, host, etcd_servers[host.name]))
+
+    def prepare_restart(host: Host) -> None:
+        installer.prepare_restart(context.ssh, host, etcd_servers[host.name])
+
+    failures = failures_on(hosts, prepare_restart)
     failures |= install_hosts(context, without(hosts, failures), units, etcd_servers=etcd_servers)
     return failures | failures_on(without(hosts, failures), verify)
 

@@ -46,6 +46,7 @@ class ApiserverValidated(FixedDescription):
         # Meanwhile, send a node's binaries and images to the masters that will also be nodes.
         new_nodes = [host for host in hosts if _becomes_node(context, host)]
         send_ahead.start_for_nodes(context, new_nodes)
+        # Each API server gets the client URLs of the etcd members on the other hosts.
         etcd_servers = {host.name: other_members(context, host) for host in hosts}
         failures = install_hosts(context, hosts, [APISERVER], etcd_servers=etcd_servers)
 
@@ -53,9 +54,11 @@ class ApiserverValidated(FixedDescription):
             must_be_ready(context, host)
             inherited.must_equal_the_others(context, host, [running.APISERVER])
             _must_answer_under_every_name(context, host)
-            _must_be_reachable(context, host, without(context.plan.joining, failures))
+            new_masters = without(context.plan.joining, failures)
+            _must_be_reachable(context, host, new_masters)
             must_read_and_write(context, host)
-            if context.own_etcd:
+            etcd_runs_on_masters = context.own_etcd
+            if etcd_runs_on_masters:
                 # A later step starts the API server again, with the local etcd member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)
 
@@ -89,12 +92,13 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
             raise StepError(f"{host.name}: its API server does not answer as {name}: {error}")
 
 
-def _must_be_reachable(context: StepContext, host: Host, new: Sequence[Host]) -> None:
-    """Connect to the API server of ``host`` from each present and ``new`` master, and from each load balancer."""
+def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[Host]) -> None:
+    """Connect to the API server of ``host`` from each present and new master, and from each load balancer."""
     driver = lb.driver_for(context.cluster.settings.loadbalancer)
-    clients = [*context.masters, *new]
+    clients = [*context.masters, *new_masters]
     # Load balancers that run on every worker are not tested.
-    if not driver.everywhere:
+    runs_on_every_worker = driver.everywhere
+    if not runs_on_every_worker:
         clients += [balancer.host for balancer in serving_balancers(context) if balancer.host]
     other_hosts = {client.name: client for client in clients if client.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))

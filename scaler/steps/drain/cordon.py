@@ -76,7 +76,7 @@ class UncordonNodes(NoUndo):
         """Uncordon the hosts' nodes, delete the records that the join needed, and warn of failing DaemonSets."""
         names = [host.name for host in hosts]
         context.step_result = _uncordon(context, names)
-        # None removes an annotation.
+        # Remove the annotations that name the run and hold the node's state before the join.
         context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         try:
             # Delete the ConfigMaps that kept the labels and taints of the hosts while they were on standby.
@@ -84,7 +84,8 @@ class UncordonNodes(NoUndo):
         except ScalerError as e:
             context.warn(f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}")
         if context.cluster.settings.verify_daemonsets == "warn":
-            were_tainted = bool(startup_taint.candidates(context.plan))
+            nodes_for_startup_taint = startup_taint.candidates(context.plan)
+            were_tainted = bool(nodes_for_startup_taint)
             daemon_pods.report(context, names, were_tainted=were_tainted)
         return {}
 
@@ -94,9 +95,11 @@ def _uncordon(context: StepContext, names: Sequence[str]) -> str:
 
     Return the step's result line if any node stays cordoned, and otherwise an empty string.
     """
+    # New nodes may be copies of an existing node, the reference node. If that is cordoned, they stay cordoned too.
     cordoned_reference_node = node_installer(context.plan).cordoned_like
     if cordoned_reference_node:
         return f"Nodes left cordoned, like {cordoned_reference_node}"
+    # A host rejoins if it was a node of the cluster before this run.
     rejoins = context.plan.rejoins
     kept_cordoned = [name for name, rejoin in rejoins.items() if rejoin.stays_cordoned and name in names]
     if len(kept_cordoned) == len(names):

@@ -35,10 +35,11 @@ _SHORTEST_PAUSE = 0.1
 # For this long after the check before the plan, one second of stability is enough.
 FRESH_SECONDS = 30.0
 MAX_FILL = 0.8
+MIB = 1 << 20
 # When planning found etcd to be stable (monotonic, seconds).
 STABLE_AT = RunState[float](lambda _: float("-inf"))
 # When this run left etcd with two voting members (monotonic, seconds).
-_TWO_VOTERS_AT = RunState[float | None](lambda _: None)
+_TWO_VOTERS_SINCE = RunState[float | None](lambda _: None)
 
 
 class Reason(Enum):
@@ -52,7 +53,7 @@ class Reason(Enum):
 
 
 # Waiting does not help against these.
-_PERMANENT = {Reason.LEARNER, Reason.ALARM}
+_PERMANENT_REASONS = {Reason.LEARNER, Reason.ALARM}
 _HINTS = {
     Reason.UNKNOWN: "no member was changed; see the state of each member: scaler status",
     Reason.NO_QUORUM: "start the members that are down; see the state of each member: scaler status",
@@ -87,21 +88,24 @@ def client_url(host: Host) -> str:
     return f"https://{join_host_port(host.address, 2379)}"
 
 
-def quorum_members(state: EtcdState, ours: Collection[int]) -> list[quorum.MemberHealth]:
-    """Return the members as input for the quorum calculation; ``ours`` are the IDs of those that scaler added."""
-    return [
-        quorum.MemberHealth(
-            member.called, voter=not member.learner, healthy=member.id in state.healthy, ours=member.id in ours
-        )
-        for member in state.members
-    ]
+def quorum_members(state: EtcdState, own_member_ids: Collection[int]) -> list[quorum.MemberHealth]:
+    """Return the members as input for the quorum calculation; scaler added the members with ``own_member_ids``."""
+    members = []
+    for member in state.members:
+        name = member.called
+        is_healthy = member.id in state.healthy
+        added_by_scaler = member.id in own_member_ids
+        members.append(quorum.MemberHealth(name, voter=not member.learner, healthy=is_healthy, ours=added_by_scaler))
+    return members
 
 
-def refuse_add(state: EtcdState, ours: Collection[int]) -> EtcdRefusal | None:
-    """Return why no member may be added now, or None; ``ours`` are the IDs of the members that scaler added."""
-    members = quorum_members(state, ours)
-    why = quorum.refusal(members, quorum.MemberChange(verb="add", name="new"))
-    return _quorum_refusal(members, why) or _health_refusal(state, state.voting_members) or _size_refusal(state)
+def refuse_add(state: EtcdState, own_member_ids: Collection[int]) -> EtcdRefusal | None:
+    """Return why no member may be added now, or None; scaler added the members with ``own_member_ids``."""
+    members = quorum_members(state, own_member_ids)
+    addition = quorum.MemberChange(verb="add", name="new")
+    if why_unsafe := quorum.refusal(members, addition):
+        return EtcdRefusal(_refusal_reason(members), why_unsafe)
+    return _health_refusal(state, state.voting_members) or _size_refusal(state)
 
 
 def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
@@ -111,10 +115,9 @@ def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
         quota = quota_of(state, member)
         if not is_full(size, quota):
             continue
-        limit = f"the quota of {member.called} ({quota >> 20} MiB)"
-        if quota == QUOTA_BYTES:
-            limit = "etcd's default quota"
-        text = f"the database has {size >> 20} MiB, more than {MAX_FILL:.0%} of {limit}"
+        is_default_quota = quota == QUOTA_BYTES
+        limit = "etcd's default quota" if is_default_quota else f"the quota of {member.called} ({quota // MIB} MiB)"
+        text = f"the database has {size // MIB} MiB, more than {MAX_FILL:.0%} of {limit}"
         hint = "scaler defrag; if that frees too little, raise quota-backend-bytes"
         return EtcdRefusal(Reason.UNHEALTHY, text, hint)
     return None
@@ -125,17 +128,24 @@ def quota_of(state: EtcdState, member: Member) -> int:
 
     The quota that the member reports comes first, then the inventory's quota, then etcd's default.
     """
-    return state.status[member.id].quota or state.quota or QUOTA_BYTES
+    reported_quota = state.status[member.id].quota
+    inventory_quota = state.quota
+    return reported_quota or inventory_quota or QUOTA_BYTES
 
 
 def is_full(size: int, quota: int) -> bool:
     """Return whether a database of ``size`` bytes is too close to ``quota`` for a new member."""
-    return quota > 0 and size > MAX_FILL * quota
+    has_limit = quota > 0
+    return has_limit and size > MAX_FILL * quota
 
 
 def largest_quota(quotas: Iterable[int]) -> int:
     """Return the quota that allows the most; a negative one is no limit, and beats all others."""
-    return max(quotas, key=lambda quota: (quota < 0, quota), default=QUOTA_BYTES)
+    all_quotas = list(quotas)
+    unlimited_quotas = [quota for quota in all_quotas if quota < 0]
+    if unlimited_quotas:
+        return max(unlimited_quotas)
+    return max(all_quotas, default=QUOTA_BYTES)
 
 
 def with_quotas(etcd: Etcd, state: EtcdState) -> EtcdState:
@@ -151,38 +161,43 @@ def with_quotas(etcd: Etcd, state: EtcdState) -> EtcdState:
 def read_quotas(etcd: Etcd) -> dict[str, int]:
     """Return the quota of each voting member that answers, by its name."""
     state = with_quotas(etcd, etcd.inspect())
-    return {member.called: quota_of(state, member) for member in state.voting_members if member.id in state.status}
+    answering_members = [member for member in state.voting_members if member.id in state.status]
+    return {member.called: quota_of(state, member) for member in answering_members}
 
 
-def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[str]) -> EtcdRefusal | None:
+def refuse_removal(state: EtcdState, own_member_ids: Collection[int], going: Collection[str]) -> EtcdRefusal | None:
     """Return why the members with the peer URLs ``going`` may not be removed now; None if they may.
 
     Errors of these members alone do not count.
     """
-    members = quorum_members(state, ours)
+    members = quorum_members(state, own_member_ids)
     leaving = [member.called for member in state.members if set(going) & set(member.peer_urls)]
     if leaving:
         _, refusal = quorum.order_removals(members, leaving)
     else:
         refusal = quorum.why_lost(members)
+    if refusal:
+        return EtcdRefusal(_refusal_reason(members), refusal)
     staying = [member for member in state.voting_members if member.called not in leaving and member.id in state.healthy]
-    return _quorum_refusal(members, refusal) or _health_refusal(state, staying)
+    return _health_refusal(state, staying)
 
 
-def _quorum_refusal(members: Collection[quorum.MemberHealth], text: str) -> EtcdRefusal | None:
-    """Classify ``text``, a refusal of the quorum calculation, by its cause; return None if the text is empty."""
-    if not text:
-        return None
-    if quorum.why_lost(members):
-        return EtcdRefusal(Reason.NO_QUORUM, text)
-    has_foreign_learner = bool(quorum.why_foreign(members))
-    return EtcdRefusal(Reason.LEARNER if has_foreign_learner else Reason.UNHEALTHY, text)
+def _refusal_reason(members: Collection[quorum.MemberHealth]) -> Reason:
+    """Return the reason to report when the quorum calculation has refused a change of ``members``."""
+    lost_quorum_message = quorum.why_lost(members)
+    if lost_quorum_message:
+        return Reason.NO_QUORUM
+    # A learner is foreign if scaler did not add it.
+    foreign_learner_message = quorum.why_foreign(members)
+    if foreign_learner_message:
+        return Reason.LEARNER
+    return Reason.UNHEALTHY
 
 
 def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal | None:
     """Return a refusal if one of ``voters`` has an alarm or lags behind, or if etcd has no leader; else None."""
-    ignored_ids = {member.id for member in state.members if member not in voters}
-    alarms = [alarm for alarm in state.alarms if alarm.member not in ignored_ids]
+    other_member_ids = {member.id for member in state.members if member not in voters}
+    alarms = [alarm for alarm in state.alarms if alarm.member not in other_member_ids]
     if alarms:
         refusal = may_stop.describe_alarms(state, alarms)
         return EtcdRefusal(Reason.ALARM, refusal.text, refusal.hint)
@@ -198,7 +213,7 @@ def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal |
 def wait_until_stable(
     etcd: Etcd,
     clock: Clock,
-    ours: Collection[int],
+    own_member_ids: Collection[int],
     *,
     hold: float = HOLD_SECONDS,
     going: Collection[str] | None = None,
@@ -206,11 +221,13 @@ def wait_until_stable(
 ) -> EtcdState:
     """Wait until etcd has been healthy, without an election, for ``hold`` seconds; return its last state.
 
-    ``ours`` are the IDs of the members that scaler added. For a removal, ``going`` are the peer URLs of the leaving
-    members, which may be unhealthy. Raises UnstableError after ``timeout``, or at once if waiting cannot help. If a
-    host refuses the login, that error is raised.
+    ``own_member_ids`` are the IDs of the members that scaler added.
+    For a removal, ``going`` are the peer URLs of the leaving members, which may be unhealthy.
+
+    Raises UnstableError after ``timeout``, or at once if waiting cannot help. If a host refuses the login, that error
+    is raised.
     """
-    watch = _StabilityWatch(etcd, clock, ours, hold=hold, going=going, timeout=timeout)
+    watch = _StabilityWatch(etcd, clock, own_member_ids, hold_seconds=hold, leaving_urls=going, timeout=timeout)
     # every=0, because watch.poll sleeps between its reads.
     if refusal := wait_while(clock, watch.poll, timeout=timeout + hold, every=0):
         raise _unstable_error(refusal, going)
@@ -231,17 +248,18 @@ class _StabilityWatch:
         self,
         etcd: Etcd,
         clock: Clock,
-        ours: Collection[int],
+        own_member_ids: Collection[int],
         *,
-        hold: float,
-        going: Collection[str] | None,
+        hold_seconds: float,
+        leaving_urls: Collection[str] | None,
         timeout: float,
     ) -> None:
         self._etcd = etcd
         self._clock = clock
-        self._own_ids = ours
-        self._hold_seconds = hold
-        self._leaving_urls = going
+        self._own_member_ids = own_member_ids
+        self._hold_seconds = hold_seconds
+        # The peer URLs of the members to remove; None if a member is to be added.
+        self._leaving_urls = leaving_urls
         self._deadline = clock.monotonic() + scaled(timeout)
         self._pause_seconds = 0.0
         # The samples since the last refusal or election.
@@ -253,44 +271,55 @@ class _StabilityWatch:
         Raises UnstableError for a refusal that is permanent or comes after the deadline.
         """
         self._clock.sleep(self._pause_seconds)
-        began = self._clock.monotonic()
-        result = _inspect(self._etcd, self._own_ids, self._leaving_urls)
+        read_started_at = self._clock.monotonic()
+        result = _inspect(self._etcd, self._own_member_ids, self._leaving_urls)
         now = self._clock.monotonic()
 
         if isinstance(result, EtcdRefusal):
-            if result.reason in _PERMANENT or now >= self._deadline:
+            if result.reason in _PERMANENT_REASONS or now >= self._deadline:
                 raise _unstable_error(result, self._leaving_urls)
             self.stable_samples.clear()
             self._pause_seconds = EVERY_SECONDS
             return result
 
-        stable_seconds = self._record(_Sample(result, now))
-        missing_seconds = self._needed_seconds(result) - stable_seconds
-        if missing_seconds <= 0:
+        self._record(_Sample(state=result, read_at=now))
+        stable_seconds = now - self.stable_samples[0].read_at
+        remaining_seconds = self._needed_seconds(result) - stable_seconds
+        if remaining_seconds <= 0:
             return None
-        # Shorten the last pause, so that the last read ends when the time is over.
-        read_seconds = now - began
-        last_pause = max(missing_seconds - read_seconds, _SHORTEST_PAUSE)
-        self._pause_seconds = min(EVERY_SECONDS, last_pause)
+        self._pause_seconds = _next_pause(remaining_seconds, read_seconds=now - read_started_at)
         # etcd is healthy, but not yet for long enough. The user sees this text only if that is still so at the
         # timeout, which means that elections kept restarting the count.
         return EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
-    def _record(self, sample: _Sample) -> float:
-        """Add a healthy ``sample``, and return the seconds since the last refusal or election."""
-        if self.stable_samples and _term(self.stable_samples[-1].state) != _term(sample.state):
-            self.stable_samples.clear()
+    def _record(self, sample: _Sample) -> None:
+        """Add a healthy ``sample``; drop the earlier samples if there was an election since the last one."""
+        if self.stable_samples:
+            previous_term = _raft_term(self.stable_samples[-1].state)
+            if _raft_term(sample.state) != previous_term:
+                self.stable_samples.clear()
         self.stable_samples.append(sample)
-        return sample.read_at - self.stable_samples[0].read_at
 
     def _needed_seconds(self, state: EtcdState) -> float:
         """Return for how long etcd must be stable: shorter if the leaving members are removed already."""
-        if self._leaving_urls and not any(state.at(url) for url in self._leaving_urls):
-            return min(self._hold_seconds, AFTER_CHANGE_SECONDS)
-        return self._hold_seconds
+        if not self._leaving_urls:
+            return self._hold_seconds
+        has_leaving_member = any(state.at(url) for url in self._leaving_urls)
+        if has_leaving_member:
+            return self._hold_seconds
+        return min(self._hold_seconds, AFTER_CHANGE_SECONDS)
 
 
-def _term(state: EtcdState) -> int:
+def _next_pause(remaining_seconds: float, *, read_seconds: float) -> float:
+    """Return the seconds to pause before the next read of etcd, which takes about ``read_seconds``.
+
+    The last pause is shorter than usual, so that the last read ends when ``remaining_seconds`` are over.
+    """
+    seconds_until_last_read = max(remaining_seconds - read_seconds, _SHORTEST_PAUSE)
+    return min(EVERY_SECONDS, seconds_until_last_read)
+
+
+def _raft_term(state: EtcdState) -> int:
     """Return raft's newest term, which each election raises; -1 if no member answers."""
     return max((status.header.raft_term for status in state.status.values()), default=-1)
 
@@ -299,7 +328,7 @@ def _unstable_error(refused: EtcdRefusal, going: Collection[str] | None) -> Unst
     """Return the error for a refusal; ``going`` are the peer URLs of a removal, and None for an addition."""
     state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
     change = "add" if going is None else "remove"
-    waited = "" if refused.reason in _PERMANENT else f"; waited {limit_text(TIMEOUT_SECONDS)}"
+    waited = "" if refused.reason in _PERMANENT_REASONS else f"; waited {limit_text(TIMEOUT_SECONDS)}"
     return UnstableError(
         f"{state}, cannot {change} a member: {refused.text}{waited}",
         reason=refused.reason,
@@ -353,20 +382,21 @@ def time_two_voters(context: StepContext) -> None:
     new period if etcd has two voting members now.
     """
     now = context.clock.monotonic()
-    period_start = context[_TWO_VOTERS_AT]
+    period_start = context[_TWO_VOTERS_SINCE]
     if period_start is not None:
         context.measures["two_voters_seconds"] = round(now - period_start, 1)
-    voter_count = sum(not member.learner for member in context.etcd.members())
-    context[_TWO_VOTERS_AT] = now if voter_count == 2 else None  # noqa: PLR2004 - two
+    voters = [member for member in context.etcd.members() if not member.learner]
+    has_two_voters = len(voters) == 2  # noqa: PLR2004 - two
+    context[_TWO_VOTERS_SINCE] = now if has_two_voters else None
 
 
 def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) -> None:
     """Record ``fact`` in the journal with the size of etcd after a change, and report that size."""
-    count = len(state.voting_members)
-    context.note({**fact, "voters": count, "quorum": quorum.quorum(count)})
-    context.say(
-        f"etcd's voting members: {count}, quorum: {quorum.quorum(count)}, failures tolerated: {quorum.tolerance(count)}"
-    )
+    voter_count = len(state.voting_members)
+    quorum_size = quorum.quorum(voter_count)
+    tolerated_count = quorum.tolerance(voter_count)
+    context.note({**fact, "voters": voter_count, "quorum": quorum_size})
+    context.say(f"etcd's voting members: {voter_count}, quorum: {quorum_size}, failures tolerated: {tolerated_count}")
 
 
 def client_urls(members: Sequence[Member], first: Host | None = None) -> list[str]:
@@ -382,12 +412,12 @@ def data_difference(etcd: Etcd, state: EtcdState) -> str:
     """Return how the data of the healthy voting members differs at one revision; empty if it does not."""
     healthy = [member for member in state.voting_members if member.id in state.healthy]
     revision = min(state.status[member.id].header.revision for member in healthy)
-    hashes = etcd.hashes(healthy, revision)
+    responses = etcd.hashes(healthy, revision)
     # Members compact at different times; their digests are comparable only at the same compact revision.
-    compact_revisions = {response.compact_revision for response in hashes.values()}
+    compact_revisions = {response.compact_revision for response in responses.values()}
     if len(compact_revisions) > 1:
         return ""
-    digests = {member.called: hashes[member.id].hash for member in healthy if member.id in hashes}
+    digests = {member.called: responses[member.id].hash for member in healthy if member.id in responses}
     if len(set(digests.values())) <= 1:
         return ""
     listing = ", ".join(f"{name} {digest:x}" for name, digest in digests.items())
@@ -403,8 +433,10 @@ class WaitForEtcd(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
         seconds_since_check = context.clock.monotonic() - context[STABLE_AT]
-        hold = 1.0 if seconds_since_check < FRESH_SECONDS else HOLD_SECONDS
+        was_just_checked = seconds_since_check < FRESH_SECONDS
+        hold = 1.0 if was_just_checked else HOLD_SECONDS
         leaving_urls = [peer_url(host) for host in hosts if context.plan.removes(host)]
+        # Without leaving members, None selects the checks for an addition.
         wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold, going=leaving_urls or None)
         # Forget the check made during planning: the members change next, so a later wait needs the full time.
         context[STABLE_AT] = float("-inf")

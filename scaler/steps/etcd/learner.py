@@ -35,7 +35,7 @@ ADD_SECONDS = 20.0
 REMOVE_SECONDS = 30.0
 START_SECONDS = 30.0
 # How many seconds scaler waits for the unit; after that the start continues by itself.
-UNIT_SECONDS = 5
+UNIT_WAIT_SECONDS = 5
 
 # The peer URLs of the members that this run, or a run that it continues, may have added.
 _REQUESTED_PEER_URLS = RunState[set[str]](
@@ -54,8 +54,8 @@ def restore_start_timeout(context: StepContext, host: Host) -> None:
 def _set_start_timeout(context: StepContext, host: Host, *, unlimited: bool) -> None:
     """Disable or restore systemd's timeout for the start of etcd on ``host``."""
     request = {"unit": ETCD_UNIT, "unlimited": unlimited}
-    failed = f"{host.name}: cannot set the start timeout of {ETCD_UNIT}"
-    host_script.must_change(context.ssh, host, "etcd.start.set_unlimited", request, failed=failed)
+    error_text = f"{host.name}: cannot set the start timeout of {ETCD_UNIT}"
+    host_script.must_change(context.ssh, host, "etcd.start.set_unlimited", request, failed=error_text)
 
 
 class AddLearner(FixedDescription):
@@ -75,12 +75,12 @@ class AddLearner(FixedDescription):
             member = _find_member(context, url)
             if member is None:
                 context.note({"intent": "member add --learner", "peer_url": url})
-                # Record the URL before the request, which may take effect even if it fails.
-                context[_REQUESTED_PEER_URLS].add(url)
-                member = _add_learner(context, url)
-            elif member.learner and member.id not in context.own_members:
-                raise GuardError(f"{host.name}: etcd has a learner that scaler did not add: {member.hex} at {url}")
+            else:
+                _must_not_be_foreign_learner(context, host, member)
+            # Record the URL for a rollback before the request, which may take effect even if it fails.
             context[_REQUESTED_PEER_URLS].add(url)
+            if member is None:
+                member = _add_learner(context, url)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
             name = context.installer.masters.member_name(host)
@@ -111,9 +111,17 @@ def initial_cluster(members: tuple[Member, ...], name: str, peer_url: str) -> st
     """
     entries = []
     for member in members:
-        if member.name and peer_url not in member.peer_urls:
+        has_started = bool(member.name)
+        is_new_member = peer_url in member.peer_urls
+        if has_started and not is_new_member:
             entries += [f"{member.name}={url}" for url in member.peer_urls]
     return ",".join([*entries, f"{name}={peer_url}"])
+
+
+def _must_not_be_foreign_learner(context: StepContext, host: Host, member: Member) -> None:
+    """Raise GuardError if the ``member`` on ``host`` is a learner that scaler did not add."""
+    if member.learner and member.id not in context.own_members:
+        raise GuardError(f"{host.name}: etcd has a learner that scaler did not add: {member.hex} at {peer_url(host)}")
 
 
 def _must_not_vote(member: Member | None) -> None:
@@ -178,7 +186,7 @@ class StartLearner(NoUndo):
         """Configure and start etcd on each host, and wait until etcd lists the member as started."""
         for host in hosts:
             _set_start_timeout(context, host, unlimited=True)
-            if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_SECONDS):
+            if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_WAIT_SECONDS):
                 raise StepError(f"{host.name}: {failures[host.name]}")
             if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS):
                 raise StepError(

@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 
 # etcd itself accepts nine tenths as "in sync": with ten million entries, that is a million behind.
 MAX_LAG = 1000
-SAMPLES = 3
-EVERY = 0.5
+REQUIRED_STREAK = 3
+SAMPLE_INTERVAL_SECONDS = 0.5
 # A learner that does not answer yet may write TIMES the database's size plus MORE_BYTES: etcd sends again what was not
 # acknowledged in time, but not forever.
 TIMES = 20
@@ -64,7 +64,7 @@ class WaitForLearner(NoUndo):
         for host in hosts:
             catch_up = _CatchUp(context, host)
             # No timeout is needed: is_behind raises StepError when the learner stops making progress.
-            wait_while(context.clock, catch_up.is_behind, timeout=math.inf, every=EVERY)
+            wait_while(context.clock, catch_up.is_behind, timeout=math.inf, every=SAMPLE_INTERVAL_SECONDS)
             restore_start_timeout(context, host)
         return {}
 
@@ -88,12 +88,12 @@ class _CatchUp:
     def __init__(self, context: StepContext, host: Host) -> None:
         self._context = context
         self._host = host
-        self._url = health.peer_url(host)
+        self._peer_url = health.peer_url(host)
         # When the learner last applied entries or wrote data.
         self._last_progress_at = context.clock.monotonic()
         self._written_bytes = 0
         # Extra time without progress, in which the learner loads its database.
-        self._loading_seconds = 0
+        self._database_load_seconds = 0
         # The learner's applied index, and the leader's index and term; -1 before the first sample.
         self._applied_index = -1
         self._leader_index = -1
@@ -104,31 +104,32 @@ class _CatchUp:
     def is_behind(self) -> bool:
         """Take a sample, and return whether more are needed; raises StepError if the learner makes no progress."""
         try:
-            why = self._sample(self._context.etcd.inspect())
+            situation = self._sample(self._context.etcd.inspect())
         except StepError:
             raise
         except ScalerError as e:
             self._caught_up_streak = 0
-            why = e.message
-        stall_limit = self._context.cluster.settings.etcd_stall_seconds + self._loading_seconds
-        if self._context.clock.monotonic() - self._last_progress_at > stall_limit:
+            situation = e.message
+        stall_limit = self._context.cluster.settings.etcd_stall_seconds + self._database_load_seconds
+        stalled_seconds = self._context.clock.monotonic() - self._last_progress_at
+        if stalled_seconds > stall_limit:
             raise StepError(
-                f"{self._host.name}: its learner makes no progress for {stall_limit} s: {why}"
+                f"{self._host.name}: its learner makes no progress for {stall_limit} s: {situation}"
                 + log_excerpt(self._context, self._host, ETCD_UNIT)
             )
-        return self._caught_up_streak < SAMPLES
+        return self._caught_up_streak < REQUIRED_STREAK
 
     def _sample(self, state: EtcdState) -> str:
         """Compare the learner with the leader, and update the count of samples in a row in which it was caught up.
 
         Returns the learner's situation as text, for the error that is raised if it stalls.
         """
-        member = state.at(self._url)
+        member = state.at(self._peer_url)
         if member is None:
             raise StepError(f"{self._host.name}: its learner is no longer in etcd's list")
         if not member.learner:
             # The member is already promoted, so no more samples are needed.
-            self._caught_up_streak = SAMPLES
+            self._caught_up_streak = REQUIRED_STREAK
             return ""
         leader = state.leader
         if leader is None:
@@ -159,7 +160,7 @@ class _CatchUp:
             self._applied_index = applied_index
             self._last_progress_at = self._context.clock.monotonic()
         is_first_sample = self._leader_index < 0
-        entries_per_second = 0 if is_first_sample else (leader_index - self._leader_index) / EVERY
+        entries_per_second = 0 if is_first_sample else (leader_index - self._leader_index) / SAMPLE_INTERVAL_SECONDS
         self._leader_index = leader_index
         lag = leader_index - applied_index
         # On a busy cluster, a lag of one second's writes still counts as caught up.
@@ -178,7 +179,7 @@ class _CatchUp:
             self._written_bytes = written
             self._last_progress_at = self._context.clock.monotonic()
             # etcd writes nothing while it loads the database that it has received.
-            self._loading_seconds = scaled_int(seconds_for(min(written, database_bytes), base=0))
+            self._database_load_seconds = scaled_int(seconds_for(min(written, database_bytes), base=0))
             self._context.say(f"{self._host.name}: etcd has stored {written / 1e6:.0f} MB")
 
 
@@ -201,9 +202,11 @@ class PromoteMember(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Promote the learner, and wait until etcd is stable."""
         for host in hosts:
+            # The learner must be set up like the running members before it gets a vote.
             inherited.must_equal_the_others(context, host, [ETCD])
             url = health.peer_url(host)
-            if why := health.converge(context.clock, partial(_promote, context, url), timeout=PROMOTE_SECONDS):
+            try_promotion = partial(_promote, context, url)
+            if why := health.converge(context.clock, try_promotion, timeout=PROMOTE_SECONDS):
                 raise StepError(
                     f"etcd does not promote the learner at {url}: {why}; waited {limit_text(PROMOTE_SECONDS)}"
                 )
@@ -221,7 +224,9 @@ def _promote(context: StepContext, url: str) -> str:
     if member is None:
         raise StepError(f"the learner at {url} is no longer in etcd's list")
     if not member.learner:
-        reports_as_learner = any(status.learner for status in context.etcd.status([member]).values())
+        # The member list shows the promotion; the member's own status must show it too.
+        statuses = context.etcd.status([member]).values()
+        reports_as_learner = any(status.learner for status in statuses)
         return "it still reports itself as a learner" if reports_as_learner else ""
     if state.leader is None:
         return "etcd has no leader now"
@@ -240,9 +245,11 @@ def _must_have_room(state: EtcdState, learner: Member) -> None:
     size = max(status.db_size for status in state.status.values())
     quota = health.quota_of(state, learner)
     if health.is_full(size, quota):
+        size_mib = size // health.MIB
+        quota_mib = quota // health.MIB
         raise StepError(
-            f"{learner.called}: the database has {size >> 20} MiB, more than {health.MAX_FILL:.0%} of the learner's "
-            f"quota of {quota >> 20} MiB",
+            f"{learner.called}: the database has {size_mib} MiB, more than {health.MAX_FILL:.0%} of the learner's "
+            f"quota of {quota_mib} MiB",
             hint="scaler defrag; if that frees too little, raise quota-backend-bytes on the members",
         )
 

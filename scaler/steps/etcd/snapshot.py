@@ -48,10 +48,11 @@ def save(
         raise StepError(
             f"the snapshot has revision {saved.revision}, etcd was at {newest_status.header.revision} before it"
         )
+    kube_system_uid = snapshots.uid_in(target)
     record = snapshots.SnapshotRecord(
         cluster=cluster,
         cluster_id=f"{newest_status.header.cluster_id:x}",
-        uid=snapshots.uid_in(target),
+        uid=kube_system_uid,
         revision=saved.revision,
         etcd_version=newest_status.version,
         taken=now,
@@ -77,29 +78,36 @@ class SnapshotSaved(NoUndo):
         directory = context.snapshots
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
-        old_versions = _needed_versions(context)
+        versions_before_upgrade = _versions_before_upgrade(context)
         saved = save(
             context.etcd,
             context.cluster.name,
             target,
             context.clock.now(),
             context.say,
-            before_upgrade_from=old_versions,
+            before_upgrade_from=versions_before_upgrade,
         )
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
-        if context.plan.kind.snapshot_versions:
-            # The run changes versions, and this snapshot is the only way back, so the result names it.
+        if _changes_versions(context.plan):
+            # This snapshot is the only way back to the old versions, so the run's result names it.
             context.measures["snapshot"] = str(target)
-        snapshots.rotate(directory.glob("etcd-*.db"), target, context.cluster.settings.etcd_snapshots)
+        snapshots.rotate(directory.glob("etcd-*.db"), newest=target, keep=context.cluster.settings.etcd_snapshots)
         return {}
 
 
-def _needed_versions(context: StepContext) -> str:
-    """Return the versions that are needed to restore the run's snapshot; empty if the run changes no version."""
-    if context.plan.kind.snapshot_versions is None:
+def _changes_versions(plan: Plan) -> bool:
+    """Return whether ``plan`` changes versions; only such kinds of plans name a function that reads the old ones."""
+    version_reader_path = plan.kind.snapshot_versions
+    return bool(version_reader_path)
+
+
+def _versions_before_upgrade(context: StepContext) -> str:
+    """Return the versions from which the run upgrades the cluster; empty if the run changes no version."""
+    # A kind of plan that changes versions has the import path of a function that reads them.
+    version_reader_path = context.plan.kind.snapshot_versions
+    if version_reader_path is None:
         return ""
-    # snapshot_versions is the import path of the function that reads the versions.
-    read_versions: Callable[[StepContext], str] = resolve_name(f"scaler.{context.plan.kind.snapshot_versions}")
+    read_versions: Callable[[StepContext], str] = resolve_name(f"scaler.{version_reader_path}")
     return read_versions(context)
 
 

@@ -58,29 +58,32 @@ def playbook_runner(context: StepContext) -> Play:
 
 def _with_new_masters(context: StepContext) -> Cluster:
     """Return the cluster with the masters that serve already, but are not in the inventory yet."""
-    masters = {host.name: host for host in (*context.cluster.masters, *context.masters)}
+    inventory_masters = context.cluster.masters
+    serving_masters = context.masters
+    masters = {host.name: host for host in (*inventory_masters, *serving_masters)}
     return context.cluster.model_copy(update={"masters": tuple(masters.values())})
 
 
-def reachable_balancers(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
-    """Return the load balancers that may be contacted: not those on hosts in ``away``, nor those known to be down."""
-    excluded = {*away, *context.plan.dead, *context.balancers_down}
-    return [
-        balancer
-        for balancer in driver_of(context).balancers(_with_new_masters(context))
-        if balancer.name not in excluded
-    ]
+def reachable_balancers(context: StepContext, skipped_names: Collection[str] = ()) -> list[Balancer]:
+    """Return the load balancers that are not in ``skipped_names``, permanently lost, or known to be down."""
+    excluded = {*skipped_names, *context.plan.dead, *context.balancers_down}
+    balancers = driver_of(context).balancers(_with_new_masters(context))
+    return [balancer for balancer in balancers if balancer.name not in excluded]
 
 
-def read_backends(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
-    """Return the backends by load balancer, skipping the load balancers on the hosts named in ``away``.
+def read_backends(context: StepContext, skipped_names: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
+    """Return the backends by load balancer, except for the load balancers in ``skipped_names``.
 
     A load balancer that turns out to be down is left out of the result and of the rest of the run.
     """
     driver = driver_of(context)
     lb_clients = clients(context)
-    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
-    results = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
+    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, skipped_names)}
+
+    def read_backends_of(name: str) -> tuple[Backend, ...]:
+        return driver.serving(lb_clients, balancers[name])
+
+    results = run_each(balancers, read_backends_of)
 
     backends = {}
     errors = {}
@@ -109,17 +112,18 @@ def _may_be_down(context: StepContext, balancer: Balancer, error: ScalerError) -
     return bool(probe_failure)
 
 
-def serving_balancers(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
-    """Return the load balancers that are not down, except those on the hosts named in ``away``.
+def serving_balancers(context: StepContext, skipped_names: Collection[str] = ()) -> list[Balancer]:
+    """Return the load balancers that are not down, except those in ``skipped_names``.
 
     Shared load balancers of an existing cluster are checked first: an error is raised if clients still depend on one
     that is down. Load balancers that run on every worker are not checked.
     """
-    if not driver_of(context).everywhere and not context.plan.creates_cluster:
+    runs_on_every_worker = driver_of(context).everywhere
+    if not runs_on_every_worker and not context.plan.creates_cluster:
         # Reading adds the load balancers that are down to context.balancers_down.
-        read_backends(context, away)
+        read_backends(context, skipped_names)
         must_have_no_clients(context, context.balancers_down)
-    return reachable_balancers(context, away)
+    return reachable_balancers(context, skipped_names)
 
 
 def leave_out(context: StepContext, errors: Mapping[str, ScalerError]) -> None:
@@ -142,11 +146,17 @@ def unless_down(context: StepContext, balancer: Balancer, *, reloads: bool = Fal
             raise
         if reloads and not _is_unreachable(context, balancer.host):
             raise
-        # Read only this load balancer. If it is down, the result is empty, and it is left out from now on.
-        other_names = {other.name for other in reachable_balancers(context, away=[balancer.name])}
-        still_serves = bool(read_backends(context, away=other_names))
-        if still_serves:
+        is_down = _leave_out_if_down(context, balancer)
+        if not is_down:
             raise
+
+
+def _leave_out_if_down(context: StepContext, balancer: Balancer) -> bool:
+    """Return whether ``balancer`` is down; if it is, the rest of the run leaves it out."""
+    other_names = {other.name for other in reachable_balancers(context) if other.name != balancer.name}
+    # read_backends leaves a load balancer that is down out of its result and of the run.
+    backends_by_balancer = read_backends(context, skipped_names=other_names)
+    return not backends_by_balancer
 
 
 def _is_unreachable(context: StepContext, host: Host) -> bool:
@@ -218,7 +228,10 @@ def must_serve(
             backends = driver.serving(lb_clients, balancer)
             if not exactly:
                 backends = tuple(backend for backend in backends if backend.address in wanted)
-            return _compare_backends(backends, wanted, may_be_down) or driver.probe(lb_clients, balancer)
+            if difference := _compare_backends(backends, wanted, may_be_down):
+                return difference
+            # The probe returns why the API does not answer, or an empty string.
+            return driver.probe(lb_clients, balancer)
         except ScalerError as error:
             return error.message or error.kind
 
@@ -278,36 +291,40 @@ class _Disabling(Enum):
 def disable(context: StepContext, master: Host) -> list[Balancer]:
     """Disable ``master`` in each load balancer that has it as a backend; return those load balancers.
 
-    A disabled master gets no new connections. The result is empty if no load balancer has another backend. If only some
-    have another one, if no other backend is up, or if a load balancer cannot be changed, ``master`` is enabled again
-    and StepError is raised. A load balancer that is down is left out.
+    A disabled master gets no new connections. A load balancer that is down is left out.
+    If ``master`` is the only backend everywhere, it stays enabled and the result is empty.
+
+    Enables ``master`` again and raises StepError if a load balancer:
+    - cannot be changed,
+    - has other backends, but none that is up, or
+    - has no other backend, although another load balancer has one.
     """
     balancers = {balancer.name: balancer for balancer in serving_balancers(context)}
 
-    def disable_in(name: str) -> _Disabling:
+    def try_to_disable(name: str) -> _Disabling:
         with unless_down(context, balancers[name]):
             return _disable(context, balancers[name], master)
         # unless_down has swallowed the error of a load balancer that is down.
         return _Disabling.NOT_NEEDED
 
-    results = run_each(balancers, disable_in, at_once=_at_once(driver_of(context)))
-    disabled = [balancers[name] for name, result in results.items() if result is _Disabling.DISABLED]
+    results = run_each(balancers, try_to_disable, at_once=_at_once(driver_of(context)))
+    disabled_in = [balancers[name] for name, result in results.items() if result is _Disabling.DISABLED]
     refusals = []
     for name, result in results.items():
         if isinstance(result, ScalerError):
             refusals.append(result.message)
-        elif result is _Disabling.ONLY_BACKEND and disabled:
+        elif result is _Disabling.ONLY_BACKEND and disabled_in:
             refusals.append(f"{master.name} is the only backend of {name}")
     if refusals:
-        enable(context, disabled, master)
+        enable(context, disabled_in, master)
         raise StepError("; ".join(refusals))
-    return disabled
+    return disabled_in
 
 
 def _disable(context: StepContext, balancer: Balancer, master: Host) -> _Disabling:
     """Disable ``master`` in one load balancer, provided that another backend is up or can be enabled.
 
-    Otherwise raises StepError, or returns ONLY_BACKEND if no other backend stays in the cluster.
+    If none is up, raises StepError if another backend stays in the cluster, and returns ONLY_BACKEND if none stays.
     """
     driver = driver_of(context)
     lb_clients = clients(context)
@@ -315,18 +332,21 @@ def _disable(context: StepContext, balancer: Balancer, master: Host) -> _Disabli
     addresses = {backend.address for backend in backends}
     if master.address not in addresses:
         return _Disabling.NOT_NEEDED
-    if _others_up(backends, master) or _enable_others(context, balancer, master):
+    another_is_up = _others_up(backends, master)
+    if not another_is_up:
+        another_is_up = _enable_others(context, balancer, master)
+    if another_is_up:
         driver.set_aside(lb_clients, balancer, context.masters, master)
         return _Disabling.DISABLED
-    other_addresses = addresses - {master.address} - _leaving_addresses(context)
-    if other_addresses:
+    other_staying_addresses = addresses - {master.address} - _leaving_addresses(context)
+    if other_staying_addresses:
         raise StepError(f"{balancer.name} has no master up but {master.name}, which stays in it")
     return _Disabling.ONLY_BACKEND
 
 
-def _others_up(served: Sequence[Backend], master: Host) -> bool:
+def _others_up(backends: Sequence[Backend], master: Host) -> bool:
     """Return whether a backend other than ``master`` is up."""
-    return any(backend.up for backend in served if backend.address != master.address)
+    return any(backend.up for backend in backends if backend.address != master.address)
 
 
 def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bool:
@@ -368,12 +388,13 @@ def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> 
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
 
     def enable_in(name: str) -> None:
-        is_up = {backend.address: backend.up for backend in driver.serving(lb_clients, balancers[name])}
-        # Some drivers enable a master by writing the whole list of backends.
-        listed_masters = [master for master in context.masters if master.address in is_up]
-        for master in ready_masters:
-            if is_up.get(master.address):
-                continue
+        backends = driver.serving(lb_clients, balancers[name])
+        is_up_by_address = {backend.address: backend.up for backend in backends}
+        masters_to_enable = [master for master in ready_masters if not is_up_by_address.get(master.address)]
+        # Some drivers enable a master by writing the whole list of backends: the present ones, and that master.
+        listed_addresses = {backend.address for backend in backends}
+        listed_masters = [master for master in context.masters if master.address in listed_addresses]
+        for master in masters_to_enable:
             if master not in listed_masters:
                 listed_masters.append(master)
             with suppress(StepError):
@@ -391,7 +412,10 @@ def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
     if not leaving or not balancers:
         return
 
-    results = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
+    def read_backends_of(name: str) -> tuple[Backend, ...]:
+        return driver.serving(lb_clients, balancers[name])
+
+    results = run_each(balancers, read_backends_of)
     backend_addresses: set[str] = set()
     for result in results.values():
         if isinstance(result, ScalerError):
@@ -404,7 +428,8 @@ def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
 
 def _at_once(driver: LoadBalancer) -> int:
     """Return how many load balancers are changed at once: only one if all clients share them."""
-    return FORKS if driver.everywhere else 1
+    runs_on_every_worker = driver.everywhere
+    return FORKS if runs_on_every_worker else 1
 
 
 def must_answer(context: StepContext) -> None:
