@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 def find(name: str) -> Step:
     """Return the step called ``name``."""
-    return cast("Step", resolve_name(f"scaler.{STEPS[name].code}"))
+    import_path = f"scaler.{STEPS[name].code}"
+    return cast("Step", resolve_name(import_path))
 
 
 def title_of(name: str) -> str:

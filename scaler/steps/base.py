@@ -88,12 +88,14 @@ class StepContext(RunContext):
         """Return the members that the inventory has now."""
         masters = tuple(host.name for host in self.cluster.masters)
         etcd = tuple(host.name for host in self.cluster.etcd)
-        return Roster(masters=masters, etcd=etcd, workers=len(self.cluster.working()))
+        workers_without_masters = self.cluster.working()
+        return Roster(masters=masters, etcd=etcd, workers=len(workers_without_masters))
 
     def finish(self) -> None:
         """Finish the run, and tell the operator how to update each load balancer that was down during it."""
         super().finish()
-        for name, advice in member_lists.balancer_advice(self.plan, self.cluster, self.balancers_down).items():
+        advice_by_balancer = member_lists.balancer_advice(self.plan, self.cluster, self.balancers_down)
+        for name, advice in advice_by_balancer.items():
             self.postpone(name, advice)
 
     def clock_difference(self) -> float:
@@ -144,7 +146,7 @@ def must_run(context: StepContext, host: Host, argv: Sequence[str], *, failed: s
 
 
 def without(hosts: Iterable[Host], names: Container[str]) -> list[Host]:
-    """Return those of ``hosts`` that are not among ``names``, such as the failures of an earlier part of a step."""
+    """Return the ``hosts`` whose name is not in ``names``, which may also be a mapping by host name."""
     return [host for host in hosts if host.name not in names]
 
 
@@ -185,17 +187,12 @@ def run_playbook(
             _report_notices(context, host_runs)
         if results is not None:
             results |= host_runs
-        for name, host_run in host_runs.items():
-            # Only the last run on a host counts.
-            failures.pop(name, None)
-            if host_run.failure:
-                failures[name] = host_run.failure
-            if not host_run.lost:
-                context.answered.add(name)
+        _update_failures(failures, host_runs)
+        context.answered.update(name for name, host_run in host_runs.items() if not host_run.lost)
         # Wait only for hosts that have answered a playbook earlier in this run.
         lost = [host for host in pending if host_runs[host.name].lost and host.name in context.answered]
-        pending, key_failures = _reconnect(context, lost)
-        failures |= key_failures
+        pending, host_key_failures = _reconnect(context, lost)
+        failures |= host_key_failures
         if not pending:
             break
     return failures
@@ -207,11 +204,19 @@ def _inventory_variables(context: StepContext, host: Host) -> dict[str, Any]:
     return {**context.cluster.variables_of(host), "kubernetes_arch": arch}
 
 
+def _update_failures(failures: Failures, host_runs: dict[str, HostRun]) -> None:
+    """Update ``failures`` in place from ``host_runs``: only the last run of a playbook on a host counts."""
+    for name, host_run in host_runs.items():
+        failures.pop(name, None)
+        if host_run.failure:
+            failures[name] = host_run.failure
+
+
 def _play_variables(context: StepContext) -> dict[str, Any]:
     """Return the playbook variables that are the same for all hosts.
 
-    ``scaler_operation`` stays the same when a playbook is repeated after a lost connection, so that a host recognizes
-    the repetition.
+    ``scaler_operation`` is a new random ID. The caller reuses it when it repeats a playbook after a lost connection, so
+    that the host recognizes the repetition.
     """
     # verify_pods and hooks are left out: Ansible would evaluate Jinja in their annotations and arguments.
     settings = context.cluster.settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"})
@@ -229,8 +234,8 @@ def _reconnect(context: StepContext, lost: Sequence[Host]) -> tuple[list[Host], 
     # ssh.run itself retries the connection.
     responses = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
     reconnected = [host for host in lost if not isinstance(responses[host.name], ScalerError)]
-    key_failures = {name: error.with_hint for name, error in responses.items() if isinstance(error, HostKeyError)}
-    return reconnected, key_failures
+    host_key_failures = {name: error.with_hint for name, error in responses.items() if isinstance(error, HostKeyError)}
+    return reconnected, host_key_failures
 
 
 def _count_payload_bytes(context: StepContext, host_runs: dict[str, HostRun]) -> None:
@@ -246,10 +251,11 @@ def add_measure(context: StepContext, name: str, amount: int) -> None:
 
 
 def _report_notices(context: StepContext, host_runs: dict[str, HostRun]) -> None:
-    """Show the notices of a playbook's tasks as warnings, and record the leftovers that a reset reports."""
+    """Show the "notices" of each task as warnings, and record what "stays" on a host after a task has reset it."""
     for name, host_run in host_runs.items():
         for task in host_run.results.values():
             for notice in task.get("notices", ()):
                 context.warn(f"{name}: {notice}")
             if leftovers := task.get("stays"):
-                context.measures.setdefault("left_on_hosts", {})[name] = leftovers
+                leftovers_by_host = context.measures.setdefault("left_on_hosts", {})
+                leftovers_by_host[name] = leftovers

@@ -96,11 +96,12 @@ class RunContext:
 
     @property
     def runs(self) -> list[str]:
-        """Return this run and the runs that it resumes."""
-        earlier_runs: list[str] = []
-        for runs_of_host in self.earlier.values():
-            earlier_runs += runs_of_host
-        return [self.run, *dict.fromkeys(earlier_runs)]
+        """Return the IDs of this run and of the runs that it resumes, each once."""
+        resumed_runs_by_host = self.earlier
+        resumed_runs: list[str] = []
+        for runs_of_host in resumed_runs_by_host.values():
+            resumed_runs += runs_of_host
+        return [self.run, *dict.fromkeys(resumed_runs)]
 
     def clock_difference(self) -> float:
         """Return the minimum clock difference, in seconds, between this machine and the cluster's hosts.
@@ -110,9 +111,9 @@ class RunContext:
         return 0.0
 
     def finish(self) -> None:
-        """Call the clean-up of each state that steps keep in this context, newest first, however the run ends."""
-        for key in reversed(list(self._state)):
-            key.finish(self)
+        """Clean up each ``RunState`` that the steps have used, newest first; also called after a failed run."""
+        for run_state in reversed(list(self._state)):
+            run_state.finish(self)
 
     def roster(self) -> Roster | None:
         """Return the cluster's members as they are now; None if it has no inventory of hosts."""

@@ -81,7 +81,8 @@ def join_steps(
     if network:
         steps += together(names, "network_joined")
     steps += together(to_reset, "pod_network_reset")
-    steps += together(verified or names, "join_verified")
+    to_verify = verified or names
+    steps += together(to_verify, "join_verified")
     steps += together(names, "nodes_opened")
     return steps
 
@@ -150,7 +151,9 @@ def plan(
 ) -> Plan:
     """Return the plan that makes ``hosts`` workers; empty if all of them are workers already.
 
-    The hosts in ``to_boot`` do not answer yet, so preflight is a step of the plan.
+    The hosts in ``to_boot`` do not answer yet, so preflight is a step of the plan. The hosts in ``rejoins`` still have
+    a node installed. ``existing`` has what new nodes inherit from the existing ones, and ``build`` says how they get
+    their credentials and files.
     """
     hosts_by_name = {host.name: host for host in hosts}
     host_states = {name: node_state(host, cluster, state) for name, host in hosts_by_name.items()}
@@ -180,7 +183,7 @@ def plan(
         hosts=tuple(hosts_by_name[name] for name in names_to_add),
         steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(present),
-        warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, unlisted)),
+        warnings=(*warnings, *build.warnings, *_label_and_taint_warnings(cluster, state, unlisted)),
         untouched=_describe_untouched(state, build, rejoins),
         inherited_variables=existing.inherited_variables,
         from_model=build.source,
@@ -191,8 +194,10 @@ def plan(
 
 def _describe_untouched(state: ClusterState, build: NodeBuild, rejoins: Mapping[str, Rejoin]) -> str:
     """Return the plan's text about the hosts that it does not change."""
-    if build.entries and build.entries.untouched:
-        return build.entries.untouched
+    # If existing hosts get routes or /etc/hosts entries for the new nodes, the entries provide the text.
+    text_from_entries = build.entries.untouched if build.entries else ""
+    if text_from_entries:
+        return text_from_entries
     untouched_nodes = [node for node in state.nodes if node.name not in rejoins]
     adjective = "other" if rejoins else "existing"
     return f"the {adjective} nodes ({len(untouched_nodes)}), the load balancers and etcd"
@@ -206,6 +211,7 @@ def _must_have_free_cidrs(cluster: Cluster, state: ClusterState, joining: Sequen
         allocated += node.spec.pod_cidrs
     for network, mask in cluster.settings.node_masks.items():
         same_family = [cidr for cidr in allocated if _is_ipv6(cidr) == _is_ipv6(network)]
+        # A network is checked only if some Node already has a pod CIDR of its IP family.
         if same_family:
             pod_cidrs.must_hold(network, mask, used=same_family, wanted=len(without_cidr))
 
@@ -219,13 +225,13 @@ def _has_cidr(state: ClusterState, name: str) -> bool:
     return bool(node and node.spec.pod_cidr)
 
 
-def _missing_marks(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[str]:
+def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[str]:
     """Yield a warning for each existing Node that lacks labels or taints of its pool: scaler did not create it."""
     for host in unlisted:
         node = state.node(host.name)
         if node is None:
             continue
-        wanted_marks = cluster.carried_by(host)
-        missing = wanted_marks.missing(node)
+        wanted_labels_and_taints = cluster.carried_by(host)
+        missing = wanted_labels_and_taints.missing(node)
         if missing:
             yield f"{host.name} is a node already and is left as it is: it has no {', no '.join(missing)}"

@@ -24,20 +24,23 @@ _ACTION_AFTER_STEP: dict[str, HookAction] = {
 
 def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the step that runs the hooks of ``action`` for the hosts called ``names``, if there are any."""
-    hooks = tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)
+    hook_names = tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)
     # Undo hooks run when this step is rolled back, so they need the step too.
     undo_action = UNDO.get(action)
     has_undo_hooks = any(undo_action in hook.at for hook in cluster.settings.hooks)
-    if not names or not (hooks or has_undo_hooks):
+    needs_step = bool(hook_names) or has_undo_hooks
+    if not names or not needs_step:
         return ()
     step = "hooks_" + action.replace("-", "_")
-    return (StepSpec(step=step, hosts=tuple(names), hooks=hooks),)
+    return (StepSpec(step=step, hosts=tuple(names), hooks=hook_names),)
 
 
-def around(cluster: Cluster, steps: Iterable[StepSpec], first: BeforeAction | None = None) -> tuple[StepSpec, ...]:
+def around(
+    cluster: Cluster, steps: Iterable[StepSpec], first_action: BeforeAction | None = None
+) -> tuple[StepSpec, ...]:
     """Return ``steps`` with the steps that run hooks inserted.
 
-    The hooks of the action ``first`` run at the start, for all hosts. Other hooks run before and after each drain, and
+    The hooks of ``first_action`` run at the start, for all hosts. Other hooks run before and after each drain, and
     after the inventory is written.
     """
     with_hooks: list[StepSpec] = []
@@ -50,5 +53,5 @@ def around(cluster: Cluster, steps: Iterable[StepSpec], first: BeforeAction | No
         if spec.step in _ACTION_AFTER_STEP:
             with_hooks += at(cluster, _ACTION_AFTER_STEP[spec.step], spec.hosts)
     distinct_names = list(dict.fromkeys(host_names))
-    first_hooks = at(cluster, first, distinct_names) if first else ()
+    first_hooks = at(cluster, first_action, distinct_names) if first_action else ()
     return (*first_hooks, *with_hooks)

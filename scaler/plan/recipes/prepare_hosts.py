@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from scaler.model.preparation import Preparation
     from scaler.plan.plan import AnyPlan, Plan
 
-STEP = "hosts_prepared"
+_PREPARATION_STEP = "hosts_prepared"
 # A hook may refuse the host before it is changed, and a host that is off must boot first.
 _EARLIER = {"hooks_before_add", "hosts_powered_on", "preflight_passed"}
 
@@ -23,7 +23,7 @@ def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[
     if not names or plan.empty:
         return plan
     preparations = {name: needed[name] for name in names if name in needed}
-    spec = StepSpec(step=STEP, hosts=names, preparations=preparations)
+    spec = StepSpec(step=_PREPARATION_STEP, hosts=names, preparations=preparations)
     return _with_first(plan, spec)
 
 
@@ -59,7 +59,7 @@ def extend_step(plan: Plan, needed: Mapping[str, Preparation]) -> Plan:
             merged[name] |= preparation
         else:
             merged[name] = preparation
-    other_steps = tuple(spec for spec in plan.steps if spec.step != STEP)
+    other_steps = tuple(spec for spec in plan.steps if spec.step != _PREPARATION_STEP)
     without_step = plan.model_copy(update={"steps": other_steps})
     # Hosts that must boot first have no preparation yet, but stay in the step.
     return add_step(without_step, merged, to_boot=already_planned)
@@ -69,7 +69,7 @@ def planned(plan: AnyPlan) -> dict[str, Preparation | None]:
     """Return the preparation of each host that ``plan`` prepares; None for a host that must boot first."""
     preparations = {}
     for spec in plan.steps:
-        if spec.step == STEP:
+        if spec.step == _PREPARATION_STEP:
             for name in spec.hosts:
                 preparations[name] = spec.preparations.get(name)
     return preparations

@@ -48,7 +48,8 @@ class WriteInventory(NoUndo):
 def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
     """Return the groups that the hosts of ``plan`` join; a master can also be an etcd member and a load balancer."""
     groups: set[str] = {plan.adds_to}
-    if plan.adds_to == "masters" and cluster.own_etcd:
+    etcd_runs_on_masters = cluster.own_etcd
+    if plan.adds_to == "masters" and etcd_runs_on_masters:
         groups.add("etcd")
     has_step_that_adds_balancer = bool(plan.batches("adds-balancer"))
     if has_step_that_adds_balancer:
@@ -58,8 +59,8 @@ def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
 
 def check_additions(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have joined."""
-    names = set(plan.hosts_of("adds-to-inventory"))
-    hosts = [host for host in plan.hosts if host.name in names]
+    names_to_add = set(plan.hosts_of("adds-to-inventory"))
+    hosts = [host for host in plan.hosts if host.name in names_to_add]
     if hosts:
         move_hosts(cluster, hosts, plan.adds_to, write=False)
 
@@ -102,7 +103,7 @@ class RemoveFromInventory(NoUndo):
         """Write the file."""
         cluster = context.cluster
         existing, dead = _kept_and_deleted(context.plan, cluster, hosts)
-        groups = left_groups(context.plan, cluster)
+        groups = _groups_to_leave(context.plan, cluster)
         digest = inventory.leave(cluster, existing, dead, groups)
         out = {host.name for host in hosts}
         lost = {host.name for host in dead}
@@ -119,12 +120,12 @@ class RemoveFromInventory(NoUndo):
 
 def check_removals(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have left."""
-    names = set(plan.hosts_of("removes-from-inventory"))
-    hosts = [host for host in plan.hosts if host.name in names]
+    names_to_remove = set(plan.hosts_of("removes-from-inventory"))
+    hosts = [host for host in plan.hosts if host.name in names_to_remove]
     if hosts:
         kept_in_file, deleted_from_file = _kept_and_deleted(plan, cluster, hosts)
-        groups_to_leave = left_groups(plan, cluster)
-        inventory.leave(cluster, kept_in_file, deleted_from_file, groups_to_leave, write=False)
+        groups = _groups_to_leave(plan, cluster)
+        inventory.leave(cluster, kept_in_file, deleted_from_file, groups, write=False)
 
 
 def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tuple[list[Host], list[Host]]:
@@ -134,7 +135,7 @@ def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tu
     return without(hosts, deleted), [host for host in hosts if host.name in deleted]
 
 
-def left_groups(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
+def _groups_to_leave(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
     """Return the groups that the hosts of ``plan`` leave."""
     if plan.removes_from == "masters":
         if cluster.own_etcd:

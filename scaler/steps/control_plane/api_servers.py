@@ -17,16 +17,19 @@ if TYPE_CHECKING:
 READY_SECONDS = 60.0
 READY_TIMES = 3
 _POLL_SECONDS = 0.25
+_PROBE_TIMEOUT_SECONDS = 10
 
 
 def client_for(context: StepContext, host: Host) -> Kube:
     """Return a client for ``host``'s own API server."""
-    return context.kube.at(context.cluster.settings.endpoint_for(host, master=True))
+    own_endpoint = context.cluster.settings.endpoint_for(host, master=True)
+    return context.kube.at(own_endpoint)
 
 
 def why_not_ready(context: StepContext, host: Host) -> str:
     """Query /readyz of ``host``'s API server once; return why it is not ok, or nothing."""
-    return client_for(context, host).within(10).why_not_ready()
+    client = client_for(context, host).within(_PROBE_TIMEOUT_SECONDS)
+    return client.why_not_ready()
 
 
 def is_ready(context: StepContext, host: Host) -> bool:

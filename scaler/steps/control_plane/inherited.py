@@ -23,37 +23,41 @@ if TYPE_CHECKING:
 
 
 def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str, tuple[str, ...]]:
-    """Return the names that the serving certificates of all running hosts have in common.
+    """Return the names that the serving certificates of all running hosts, except ``host``, have in common.
 
     Each key is the command-line flag that sets a certificate.
     """
+    etcd_runs_on_masters = context.own_etcd
     if etcd_only:
         components = [ETCD]
-    elif context.own_etcd:
+    elif etcd_runs_on_masters:
         components = [APISERVER, ETCD]
     else:
         components = [APISERVER]
-    running = setups.read_all(context.ssh, _other_running_hosts(context, host, components), components)
-    return _comparison(context, running).shared_names()
+    running_hosts = _other_running_hosts(context, host, components)
+    running_setups = setups.read_all(context.ssh, running_hosts, components)
+    return _comparison(context, running_setups).shared_names()
 
 
 def read_quota(context: StepContext) -> int:
     """Return the largest quota of the running members in bytes; 0 if that is etcd's default."""
     quotas: dict[str, int] = {}
 
-    def is_unknown() -> bool:
-        """Read the quotas; return whether no member has reported one yet."""
+    def poll_quotas() -> bool:
+        """Read the members' quotas into ``quotas``; return True to poll again, since no member has reported one."""
         with suppress(ScalerError):
             quotas.update(etcd_health.read_quotas(context.etcd))
         return not quotas
 
-    if wait_while(context.clock, is_unknown, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0):
+    timed_out = wait_while(context.clock, poll_quotas, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0)
+    if timed_out:
         raise StepError(
             f"no voting member of etcd reports its quota within {limit_text(etcd_health.TIMEOUT_SECONDS)}",
             hint="see the state of each member: scaler status",
         )
     quota = etcd_health.largest_quota(quotas.values())
-    return 0 if quota == QUOTA_BYTES else quota
+    is_etcd_default = quota == QUOTA_BYTES
+    return 0 if is_etcd_default else quota
 
 
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
@@ -67,6 +71,7 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
     other_setups = [result for result in results.values() if not isinstance(result, ScalerError)]
     comparison = _comparison(context, [new_setup, *other_setups])
     for other in other_setups:
+        # With new=True, the new host's certificates also need all names that the others share.
         differences = [str(difference) for difference in comparison.differences(new_setup, other, new=True)]
         if differences:
             raise StepError(
@@ -84,5 +89,6 @@ def _other_running_hosts(context: StepContext, host: Host, components: Sequence[
 def _comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
     """Return a comparison of the ``running`` setups that also knows the names and addresses of the plan's hosts."""
     # The plan's hosts get empty settings: only their names and addresses matter.
-    planned = (setups.Setup(host, setups.ControlPlaneSettings()) for host in context.plan.hosts)
-    return Comparison([*running, *planned], context.cluster.settings.control_plane_may_differ)
+    planned = [setups.Setup(host, setups.ControlPlaneSettings()) for host in context.plan.hosts]
+    ignored_settings = context.cluster.settings.control_plane_may_differ
+    return Comparison([*running, *planned], ignored_settings)

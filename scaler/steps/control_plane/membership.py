@@ -14,7 +14,7 @@ from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.model.etcd import Member
     from scaler.model.inventory import Host
@@ -27,40 +27,58 @@ def inspect(
 ) -> MembershipTable:
     """Return a table of the members according to the inventory, etcd, API servers, load balancers and Nodes.
 
-    Load balancers that run on every worker are queried only if ``everywhere`` is true. A backend counts only while it
-    is up; if ``configured`` is true, it also counts while it is down, unless it is a former master. The ``removed``
-    hosts are not queried, and are left out of the inventory's rows.
+    * ``everywhere``: also query load balancers that run on every worker.
+    * ``configured``: also list the backends that are down, except for former masters.
+    * ``removed``: hosts that are neither queried nor expected to be members.
     """
     removed_names = {host.name for host in removed}
-    cluster = context.cluster
-    plan = context.plan
-    known_hosts = [*cluster.hosts().values(), *plan.hosts]
+    known_hosts = [*context.cluster.hosts().values(), *context.plan.hosts]
     name_by_address = {host.address: host.name for host in known_hosts}
     name_by_url = {client_url(host): host.name for host in known_hosts}
-    members = context.etcd.members()
-    etcd_hosts = [*cluster.etcd, *_new_voting_hosts(context, members, name_by_url)]
-    masters = list(cluster.masters)
-    if plan.adds_to == "masters":
-        masters += [host for host in plan.hosts if host in context.masters]
+
+    etcd_members = context.etcd.members()
+    expected_etcd_hosts = [*context.cluster.etcd, *_new_voting_hosts(context, etcd_members, name_by_url)]
+    expected_masters = [*context.cluster.masters, *_new_serving_masters(context)]
     serving_masters = without(context.masters, removed_names)
-    # Do not contact a master whose remaining work the run has postponed.
-    reachable_masters = without(serving_masters, context.later)
-    etcd_lists = {master.name: running.read_flags(context.ssh, master).etcd_servers for master in reachable_masters}
+    etcd_servers_by_master = _read_etcd_servers(context, serving_masters)
+
+    backend_rows: list[MembershipRow] = []
+    balancers_run_on_workers = driver_of(context).everywhere
+    if everywhere or not balancers_run_on_workers:
+        backend_rows = _read_backend_rows(context, name_by_address, removed_names, include_down_backends=configured)
+
     return membership.table(
-        etcd=_names_except(etcd_hosts, removed_names),
-        masters=_names_except(masters, removed_names),
-        members=members,
-        etcd_lists=etcd_lists,
+        etcd=_names_except(expected_etcd_hosts, removed_names),
+        masters=_names_except(expected_masters, removed_names),
+        members=etcd_members,
+        etcd_lists=etcd_servers_by_master,
         by_url=name_by_url,
-        backends=_backends(context, name_by_address, removed_names, everywhere=everywhere, configured=configured),
+        backends=backend_rows,
         nodes=context.installer.masters.master_nodes(context.kube),
         serving=[master.name for master in serving_masters],
     )
 
 
+def _read_etcd_servers(context: StepContext, masters: Iterable[Host]) -> Mapping[str, Iterable[str]]:
+    """Return the ``--etcd-servers`` of each master by name, except for masters whose work the run has postponed."""
+    postponed_names = context.later.keys()
+    reachable_masters = without(masters, postponed_names)
+    return {master.name: running.read_flags(context.ssh, master).etcd_servers for master in reachable_masters}
+
+
+def _new_serving_masters(context: StepContext) -> list[Host]:
+    """Return the plan's hosts that already serve as masters; the inventory may not have them yet."""
+    if context.plan.adds_to != "masters":
+        return []
+    serving_masters = context.masters
+    return [host for host in context.plan.hosts if host in serving_masters]
+
+
 def _new_voting_hosts(context: StepContext, members: Iterable[Member], name_by_url: dict[str, str]) -> list[Host]:
     """Return the plan's hosts that are voting members of etcd; the inventory may not have them yet."""
-    if context.plan.adds_to != "etcd" and not context.cluster.own_etcd:
+    etcd_runs_on_masters = context.cluster.own_etcd
+    hosts_can_be_members = context.plan.adds_to == "etcd" or etcd_runs_on_masters
+    if not hosts_can_be_members:
         return []
     voting_urls = [member.client_urls[0] for member in members if member.client_urls and not member.learner]
     voting_names = {name_by_url.get(url) for url in voting_urls}
@@ -71,46 +89,44 @@ def _names_except(hosts: Iterable[Host], excluded: Collection[str]) -> list[str]
     return [host.name for host in hosts if host.name not in excluded]
 
 
-def _backends(
+def _read_backend_rows(
     context: StepContext,
     name_by_address: dict[str, str],
     skipped_hosts: Collection[str],
     *,
-    everywhere: bool,
-    configured: bool,
+    include_down_backends: bool,
 ) -> list[MembershipRow]:
     """Return one row per load balancer, with the names of its backends that are up.
 
-    If ``configured`` is true, a backend that is down counts too, unless it is unknown or a former master. Load
-    balancers on ``skipped_hosts`` are not queried. Load balancers that run on every worker are queried only if
-    ``everywhere`` is true.
+    With ``include_down_backends``, a backend that is down is listed too, unless it is unknown or a former master. Load
+    balancers on ``skipped_hosts`` are not queried.
     """
-    runs_on_every_worker = driver_of(context).everywhere
-    if runs_on_every_worker and not everywhere:
-        return []
-    counted_while_down: set[str] = set()
-    if configured:
-        counted_while_down = name_by_address.keys() - _former_addresses(context)
+    listed_even_if_down: set[str] = set()
+    if include_down_backends:
+        listed_even_if_down = name_by_address.keys() - _former_master_addresses(context)
     rows = []
     for balancer, backends in read_backends(context, skipped_hosts).items():
-        addresses = [backend.address for backend in backends if backend.up or backend.address in counted_while_down]
+        addresses = [backend.address for backend in backends if backend.up or backend.address in listed_even_if_down]
         names = [name_by_address.get(address, address) for address in addresses]
-        rows.append(membership.backends(balancer, names))
+        row = membership.backends(balancer, names)
+        rows.append(row)
     return rows
 
 
-def _former_addresses(context: StepContext) -> set[str]:
-    """Return the addresses that may belong to former masters: those of the standby hosts outside the plan.
+def _former_master_addresses(context: StepContext) -> set[str]:
+    """Return the addresses of the standby hosts outside the plan; empty if the plan has no hosts.
 
-    A load balancer that was down while a master was removed still lists that master. The result is empty if the plan
-    has no hosts.
+    These hosts may be former masters: a removed master moves to the standby group, and a load balancer that was down
+    during the removal still lists it.
     """
-    planned = {host.name for host in context.plan.hosts}
-    if not planned:
+    names_in_plan = {host.name for host in context.plan.hosts}
+    if not names_in_plan:
         return set()
-    return {host.address for host in without(context.cluster.standby, planned)}
+    return {host.address for host in context.cluster.standby if host.name not in names_in_plan}
 
 
+# The key of the membership table in a run's measures.
+_MEMBERSHIP_TABLE_KEY = "sets"
 # A backend may fail one health check of its load balancer.
 SECONDS = 20.0
 
@@ -133,7 +149,7 @@ class MembershipConsistent(FixedDescription, NoUndo):
         def read_differences() -> list[str]:
             """Read the membership, keep it for the run's result, and return the differences between its sources."""
             table = inspect(context, removed=leaving)
-            context.measures["sets"] = table.model_dump(mode="json")
+            context.measures[_MEMBERSHIP_TABLE_KEY] = table.model_dump(mode="json")
             return table.differences()
 
         if differences := wait_while(context.clock, read_differences, timeout=SECONDS, every=1.0):

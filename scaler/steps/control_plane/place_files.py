@@ -59,10 +59,10 @@ def install_hosts(
     installer = TemplateMasters() if first else context.installer.masters
     if etcd_servers:
         context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in etcd_servers.items()}
-    sends_binaries = first or staging
-    if sends_binaries:
-        files = partial(installer.binaries, context, group=group)
-        send_ahead.start(context, hosts, files, of_node=False)
+    sends_in_background = first or staging
+    if sends_in_background:
+        list_binaries = partial(installer.binaries, context, group=group)
+        send_ahead.start(context, hosts, list_binaries, of_node=False)
 
     variables: dict[str, dict[str, Any]] = {}
 
@@ -73,14 +73,17 @@ def install_hosts(
         variables[host.name] = installer_variables | _common_variables(context, installation, run, first=first)
 
     failures = failures_on(hosts, prepare)
-    if prepared := without(hosts, failures):
-        install = send_ahead.install if sends_binaries else run_playbook
-        failures |= install(context, installer.playbooks[group], group, prepared, variables)
-    return failures
+    prepared_hosts = without(hosts, failures)
+    if not prepared_hosts:
+        return failures
+    playbook = installer.playbooks[group]
+    if sends_in_background:
+        return failures | send_ahead.install(context, playbook, group, prepared_hosts, variables)
+    return failures | run_playbook(context, playbook, group, prepared_hosts, variables)
 
 
 def joined_group(context: StepContext) -> Group:
-    """Return whether the plan's hosts are installed as etcd hosts or as masters."""
+    """Return the group for which the plan's hosts are installed: "etcd" or "masters"."""
     return "etcd" if context.plan.adds_to == "etcd" else "masters"
 
 
@@ -92,20 +95,21 @@ def _plan_installation(
     if group == "masters" and not first and host.name not in context[ETCD_SERVERS]:
         context[ETCD_SERVERS][host.name] = tuple(other_members(context, host))
 
-    def read_names() -> dict[str, tuple[str, ...]]:
+    def read_certificate_names() -> dict[str, tuple[str, ...]]:
         """Return the names that the certificates of the running hosts share."""
         if first:
             return {}
         return inherited.read_names(context, host, etcd_only=group == "etcd")
 
+    credentials_directory = context.secrets(f"{host.name}-{group}")
     return Installation(
         host=host,
         group=group,
-        directory=context.secrets(f"{host.name}-{group}"),
+        directory=credentials_directory,
         initial_cluster=context[INITIAL_CLUSTER].get(host.name, ""),
         etcd_servers=context[ETCD_SERVERS].get(host.name, ()),
         start_seconds=start_seconds,
-        read_names=read_names,
+        read_names=read_certificate_names,
         read_quota=lambda: inherited.read_quota(context),
     )
 
@@ -119,11 +123,12 @@ def _common_variables(
     """
     host = installation.host
     pki_directory = installation.directory
+    etcd_runs_on_masters = context.own_etcd
     variables: dict[str, Any] = {
         "node_name": host.name,
         "node_ip": host.address,
         **dict.fromkeys(_PKI_DIRECTORY_VARIABLES, pki_directory),
-        "etcd_wanted": installation.group == "etcd" or context.own_etcd,
+        "etcd_wanted": installation.group == "etcd" or etcd_runs_on_masters,
         "scaler_claim": {
             "cluster": context.cluster.name,
             "node": host.name,
@@ -134,8 +139,9 @@ def _common_variables(
     if not first:
         variables |= {"etcd_initial_cluster": installation.initial_cluster, "etcd_initial_cluster_state": "existing"}
     if not context.plan.creates_cluster:
-        inherited_profile = context.plan.inherited_variables.get(profiles.VARIABLE, profiles.LEGACY)
-        variables[profiles.VARIABLE] = inherited_profile
+        # A cluster keeps its profile: the set of paths, modes and flags (CIS or legacy) that it was created with.
+        profile_key = profiles.VARIABLE
+        variables[profile_key] = context.plan.inherited_variables.get(profile_key, profiles.LEGACY)
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds
     if units_to_start is not None:

@@ -75,12 +75,15 @@ class HostRestart:
         Also records for ``take_out`` whether the host's member is the leader of several voting members.
         """
         if self.stops_member:
-            state = self.context.etcd.inspect()
-            member = state.at(peer_url(self.host))
-            if refusal := may_stop.refuse_stop(state, member, self.policy):
-                return refusal
-            self._is_leader = member == state.leader and len(state.voting_members) > 1
-        if self.is_master and self.policy.needs_all_others:
+            etcd_state = self.context.etcd.inspect()
+            member = etcd_state.at(peer_url(self.host))
+            if etcd_refusal := may_stop.refuse_stop(etcd_state, member, self.policy):
+                return etcd_refusal
+            has_other_voting_members = len(etcd_state.voting_members) > 1
+            self._is_leader = member == etcd_state.leader and has_other_voting_members
+
+        other_masters_must_be_ready = self.is_master and self.policy.needs_all_others
+        if other_masters_must_be_ready:
             return self._refuse_unready_masters()
         # The last master that is up needs no check here: backends.disable refuses to disable it.
         return None
@@ -113,12 +116,12 @@ class HostRestart:
         if not self.is_master:
             return False
 
-        # First enable the masters that an earlier step or run left disabled.
         self.recover()
         self._disabled_in = backends.disable(self.context, self.host)
         if not self._disabled_in:
             return False
         try:
+            # The API must still answer through the load balancers, now from the other masters.
             backends.must_answer(self.context)
         except ScalerError:
             backends.enable(self.context, self._disabled_in, self.host)
@@ -132,7 +135,7 @@ class HostRestart:
         unhandled error the host stays disabled, and the raised error names the load balancers concerned.
         """
         try:
-            failures = self._act(action, remedy)
+            failures = self._act_and_verify(action, remedy)
         except ScalerError as error:
             if not self._disabled_in:
                 raise
@@ -155,16 +158,17 @@ class HostRestart:
         """Wait until the stopped member has caught up, and etcd is as healthy as the policy requires."""
         if not self.stops_member:
             return
-        why = converge(self.context.clock, self._why_member_is_not_back, timeout=self.member_seconds, every=0.5)
-        if why:
+        timeout = self.member_seconds
+        why_unhealthy = converge(self.context.clock, self._why_member_is_not_back, timeout=timeout, every=0.5)
+        if why_unhealthy:
             log = log_excerpt(self.context, self.host, "etcd.service")
             raise StepError(
-                f"{self.host.name}: etcd is unhealthy after {limit_text(self.member_seconds)}: {why}{log}",
+                f"{self.host.name}: etcd is unhealthy after {limit_text(timeout)}: {why_unhealthy}{log}",
                 hint=f"see journalctl -u etcd on {self.host.name}",
             )
 
     def put_back(self) -> None:
-        """Enable the master, and wait until the load balancers that had disabled it use it."""
+        """Enable the master, and wait until it is up in the load balancers in which it was disabled."""
         if self._disabled_in:
             backends.enable(self.context, self._disabled_in, self.host)
             backends.must_be_up(self.context, self._disabled_in, self.host)
@@ -176,10 +180,10 @@ class HostRestart:
         if self.may_be_disabled and self.is_master:
             backends.enable_ready_masters(self.context, excluding=self.context.plan.leaving)
 
-    def _act(self, action: Callable[[], None], remedy: Remedy | None) -> Failures:
+    def _act_and_verify(self, action: Callable[[], None], remedy: Remedy | None) -> Failures:
         """Call ``action`` and verify the host; an error of either goes to ``remedy``, or is raised without one."""
         error = catch_error(action)
-        if not error:
+        if error is None:
             error = catch_error(self.verify)
         if error is None:
             return {}

@@ -40,6 +40,7 @@ class ApiServersRestarted(FixedDescription):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Point the API server of each staying master at the staying etcd members, with a restart if needed."""
         leaving = [host for host in hosts if context.plan.removes(host)]
+        # A leaving master that is no longer a backend of any load balancer is dropped from context.masters.
         forget_removed(context, leaving)
         enable_ready_masters(context, excluding=leaving)
 
@@ -47,7 +48,8 @@ class ApiServersRestarted(FixedDescription):
         staying_members = [member for member in context.etcd.members() if leaving_urls.isdisjoint(member.peer_urls)]
         staying_masters = without(context.masters, {host.name for host in leaving})
         for master in staying_masters:
-            _set_etcd_servers(context, master, client_urls(staying_members, first=master))
+            urls_with_own_first = client_urls(staying_members, first=master)
+            _set_etcd_servers(context, master, urls_with_own_first)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -63,21 +65,23 @@ class ApiServersRestarted(FixedDescription):
 def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> None:
     """Set ``--etcd-servers`` of ``master`` to ``urls``, and restart its API server if that changes the list.
 
-    The only backend of the load balancers is not restarted: the operator is told to restart it later.
+    If ``master`` is the only backend of the load balancers, the restart is left to the operator.
     """
     installer = context.installer.masters
-    play = partial(_play_on, context, master)
+    run_on_master = partial(_play_on, context, master)
     running_urls = running.read_flags(context.ssh, master).etcd_servers
     if set(running_urls) == set(urls):
         # No restart is needed. Only make sure that the files on the host have the running list too.
-        installer.keep_etcd_servers(context.ssh, play, master, running_urls)
+        installer.keep_etcd_servers(context.ssh, run_on_master, master, running_urls)
         return
 
     context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
     restart = HostRestart(context, master, may_stop.RESTART)
-    is_disabled = restart.take_out()
-    if is_disabled:
-        restart.finish(lambda: installer.write_etcd_servers(context.ssh, play, master, urls, restart=True))
+    is_out_of_service = restart.take_out()
+    if is_out_of_service:
+        restart.finish(
+            action=lambda: installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=True)
+        )
         return
 
     # No other master would answer during the restart, so it would be an outage. The running API server can keep its old
@@ -88,7 +92,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
             "without an outage",
             hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
         )
-    installer.write_etcd_servers(context.ssh, play, master, urls, restart=False)
+    installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=False)
     context.later[master.name] = (
         "its API server is not restarted, since the load balancers have no other backend; to apply the new "
         f"--etcd-servers, run: systemctl restart {APISERVER}"
