@@ -130,31 +130,40 @@ class ChangeCommand:
 
         if self.flags.output is not Output.text:
             return
-        if proposal.show:
-            proposal.show()
+        custom_printer = proposal.show
+        if custom_printer:
+            custom_printer()
         else:
             plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
-        if update := proposal.update:
-            typer.secho(f"warning: {update.name}: {hints.for_cluster(update.text)}", fg="yellow")
+        installer_update = proposal.update
+        if installer_update:
+            advice = hints.for_cluster(installer_update.text)
+            typer.secho(f"warning: {installer_update.name}: {advice}", fg="yellow")
 
     def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
         """Print the command's result, and the date by which certificates must be renewed, if the run has one."""
         from scaler.cli.output import outcome, renewal_notice
 
-        error = None if self.flags.plan else outcome.error(run, refused)
-        renew_before = renewal_notice.first_end(cluster, run)
+        plan_only = self.flags.plan
+        error = None if plan_only else outcome.error(run, refused)
+        earliest_expiry = renewal_notice.first_end(cluster, run)
         data = outcome.data(plan, run, refused)
-        if renew_before:
-            data["renew_before"] = renew_before.isoformat()
+        if earliest_expiry:
+            data["renew_before"] = earliest_expiry.isoformat()
 
         def show() -> None:
-            # Maintenance removes only hosts that are permanently lost.
-            lost = [host.name for host in plan.leaving] if plan.kind.effect == "maintenance" else []
-            outcome.show(run, verbose=self.flags.verbose, lost=lost)
-            if renew_before:
-                renewal_notice.show(cluster, renew_before)
+            outcome.show(run, verbose=self.flags.verbose, lost=_hosts_lost_in_maintenance(plan))
+            if earliest_expiry:
+                renewal_notice.show(cluster, earliest_expiry)
 
         self.report.result(data, show, error)
+
+
+def _hosts_lost_in_maintenance(plan: Plan) -> list[str]:
+    """Return the hosts that a maintenance plan removes, which it does only if they are permanently lost."""
+    if plan.kind.effect != "maintenance":
+        return []
+    return [host.name for host in plan.leaving]
 
 
 def require_managed(cluster: str) -> CloudCluster:

@@ -16,12 +16,12 @@ if TYPE_CHECKING:
     from typer._click import Context
 
 # The key in Context.meta for the words after the command's name.
-WORDS = "scaler.words"
+COMMAND_LINE_KEY = "scaler.words"
 _DEFERRED_ERROR_KEY = "scaler.error"
-_ABSOLUTE = {"--size", "--min", "--max", "--at-least", "--at-most"}
+_ABSOLUTE_SIZE_OPTIONS = {"--size", "--min", "--max", "--at-least", "--at-most"}
 # Options that say which machines change, or how many.
-_OPTIONS_THAT_SELECT_MACHINES = {*_ABSOLUTE, "--pool", "--to", "--workers", "--count", "--expect"}
-_HOST_LISTS = {"HOST...", "[HOST]...", "HOST,...", "NODE...", "[NODE]..."}
+_OPTIONS_THAT_SELECT_MACHINES = {*_ABSOLUTE_SIZE_OPTIONS, "--pool", "--to", "--workers", "--count", "--expect"}
+_HOST_LIST_METAVARS = {"HOST...", "[HOST]...", "HOST,...", "NODE...", "[NODE]..."}
 _SEVERAL_HOSTS = re.compile(r"[\s,\ufeff]|\[\w+:\w+(:\d+)?\]|^[\d.]+-[\d.]+$")
 
 
@@ -31,7 +31,7 @@ def expand_hosts(ctx: Context) -> None:
     An error is kept in the context: ``check`` raises it once the command can report it.
     """
     for param in ctx.command.params:
-        if param.metavar not in _HOST_LISTS:
+        if param.metavar not in _HOST_LIST_METAVARS:
             continue
         words = ctx.params.get(param.name) or ()
         if not any(_SEVERAL_HOSTS.search(word) for word in words):
@@ -74,7 +74,7 @@ def _parse_with_repeats(ctx: Context, options: Sequence[TyperOption]) -> dict[st
     parser = ctx.command.make_parser(ctx)
     for option in options:
         parser.add_option(option, option.opts, option.name, action="append")
-    command_line = list(ctx.meta.get(WORDS, ()))
+    command_line = list(ctx.meta.get(COMMAND_LINE_KEY, ()))
     typed_words, _, _ = parser.parse_args(command_line)
     return typed_words
 
@@ -108,7 +108,7 @@ def _check_value(option: str, word: str, value: object) -> None:
     """Refuse an empty name, a sign on an absolute number, and NaN; ``value`` is the parsed ``word``."""
     if option in {"--pool", "--cluster"} and not word:
         raise _empty_value_error(option)
-    if option in _ABSOLUTE and word.lstrip().startswith("+"):
+    if option in _ABSOLUTE_SIZE_OPTIONS and word.lstrip().startswith("+"):
         raise InputError(f"{option} {word}: the number is absolute, and takes no sign", hint="give the whole number")
     if isinstance(value, float) and math.isnan(value):
         raise InputError(f"{option} {word}: not a number")

@@ -82,9 +82,10 @@ def warnings(command: str, context: Context) -> list[str]:
         return []
     from scaler.app.inventories import read_managed
 
-    if "cluster" in context.params and read_managed(context.params["cluster"]):
-        return managed_warnings
-    return self_managed_warnings
+    if "cluster" not in context.params:
+        return self_managed_warnings
+    managed_cluster = read_managed(context.params["cluster"])
+    return managed_warnings if managed_cluster else self_managed_warnings
 
 
 def _options_on_command_line(context: Context) -> Iterator[str]:

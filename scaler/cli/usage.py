@@ -14,7 +14,7 @@ from scaler.cli.about import rejoin_words
 from scaler.cli.flag_groups import ExpandedCommand
 from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
-from scaler.cli.typed import WORDS, expand_hosts
+from scaler.cli.typed import COMMAND_LINE_KEY, expand_hosts
 
 if TYPE_CHECKING:
     from typer._click import Command, Context, HelpFormatter
@@ -73,19 +73,19 @@ class ScalerCommand(TyperCommand):
         tools have gets scaler's synonym as a suggestion.
         """
         # The words are checked later, for repeated and empty values.
-        ctx.meta[WORDS] = tuple(args)
+        ctx.meta[COMMAND_LINE_KEY] = tuple(args)
         try:
             return super().parse_args(ctx, args)
         except typer.BadParameter as e:
-            if isinstance(e.param, TyperOption) and _range(e.param):
+            if isinstance(e.param, TyperOption) and _allowed_range(e.param):
                 e.message = _range_message(e.param)
             raise
         except typer.TyperException as e:
             # The error for an unknown option has its name, and the possibilities to suggest.
             unknown_option = getattr(e, "option_name", "")
             synonym = _SYNONYMS.get(unknown_option)
-            has_synonym = any(synonym in param.opts for param in self.params)
-            if has_synonym and hasattr(e, "possibilities"):
+            command_accepts_synonym = any(synonym in param.opts for param in self.params)
+            if command_accepts_synonym and hasattr(e, "possibilities"):
                 e.possibilities = [synonym]
             raise
 
@@ -102,7 +102,9 @@ class ScalerGroup(TyperGroup):
     def main(self, *args: Any, **options: Any) -> Any:  # noqa: ANN401 - inherited
         """Run the command line, or complete it for a shell."""
         if os.environ.get("_SCALER_COMPLETE") == "complete_bash":
-            os.environ.update(rejoin_words(os.environ))
+            # bash splits a word like --cluster=prod at the equals sign.
+            completion_variables = rejoin_words(os.environ)
+            os.environ.update(completion_variables)
         return super().main(*args, **options)
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
@@ -205,7 +207,7 @@ def _notes(param: TyperArgument | TyperOption, ctx: Context) -> list[str]:
     notes = []
     # A minimum of 0 alone is not worth a note.
     if param.min or param.max is not None:
-        notes.append(f"{_range(param).capitalize()}.")
+        notes.append(f"{_allowed_range(param).capitalize()}.")
     # A placeholder in upper case does not list the choices itself.
     if isinstance(param, TyperOption) and param.type_descriptor.is_choice and _placeholder(param).isupper():
         notes.append(f"One of {', '.join(_choices(param))}.")
@@ -218,7 +220,7 @@ def _notes(param: TyperArgument | TyperOption, ctx: Context) -> list[str]:
     return notes
 
 
-def _range(param: TyperArgument | TyperOption) -> str:
+def _allowed_range(param: TyperArgument | TyperOption) -> str:
     """Return the limits of a number, like "from 1 to 100"; empty if it has none."""
     if param.min is None and param.max is None:
         return ""
@@ -232,7 +234,7 @@ def _range(param: TyperArgument | TyperOption) -> str:
 def _range_message(option: TyperOption) -> str:
     """Return the message for an invalid value of an option that takes a number within limits."""
     kind = "whole number" if option.type_descriptor.annotation is int else "number"
-    return f"must be a {kind}, {_range(option)}."
+    return f"must be a {kind}, {_allowed_range(option)}."
 
 
 def _default(param: TyperArgument | TyperOption, ctx: Context) -> str:

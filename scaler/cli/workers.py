@@ -138,17 +138,19 @@ def _add_hosts(command: ChangeCommand, hosts: Sequence[str], host_flags: NewHost
     from scaler.app.new_hosts import choose
     from scaler.app.workers import add
 
-    new_host = host_flags.host_by_address(hosts)
-    host_names = new_host.name if new_host else " ".join(hosts)
+    host_from_address = host_flags.host_by_address(hosts)
+    host_names = host_from_address.name if host_from_address else " ".join(hosts)
 
     def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return choose(cluster, hosts, new_host)
+        return choose(cluster, hosts, host_from_address)
 
     def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
         prepared = add.prepare(session, chosen_hosts, keep_going=keep_going, progress=command.report.say)
         command.carry_out(session, prepared.plan, prepared.refused)
 
-    command.change.on_chosen_hosts(command.flags.cluster, f"add-node {host_names}", choose_hosts, plan_and_run)
+    # Read the inventory, choose the hosts, then plan and run under the cluster's lock.
+    lock_description = f"add-node {host_names}"
+    command.change.on_chosen_hosts(command.flags.cluster, lock_description, choose_hosts, plan_and_run)
 
 
 def _grow_pool(command: ChangeCommand, cluster: CloudCluster, pool: str, count: int, options: ScaleOptions) -> None:

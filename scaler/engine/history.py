@@ -48,17 +48,17 @@ class Run:
     ``first``, ``last`` and ``end`` are its first event without the plan, its last one, and the one with its result.
     ``begun``, ``completed`` and ``undoing`` are the steps that were started, that succeeded, and whose undo was
     started, by host. ``failed`` are the hosts that failed, ``left`` those on which a step was not undone, both with the
-    reason. ``is_blank`` means that the process ended before the run started. ``is_copy`` marks a journal that was read
-    from the cluster, where anyone who may write Secrets can have changed it. ``position`` and ``settled`` are from its
-    entry in the index of shared journals. ``count`` is the number of its events.
+    reason. ``never_started`` means that the process ended before any event. ``is_copy`` marks a journal that was read
+    from the cluster, where anyone who may write Secrets can have changed it. ``shared_sort_time`` is from its entry
+    in the index of shared journals, like ``settled``. ``count`` is the number of its events.
     """
 
     path: Path
     running: bool = False
     problem: str = ""
-    is_blank: bool = False
+    never_started: bool = False
     is_copy: bool = False
-    position: datetime | None = None
+    shared_sort_time: datetime | None = None
     settled: bool = False
     count: int = 0
     change: str = "?"
@@ -77,18 +77,20 @@ class Run:
     def add(self, event: Event) -> None:
         """Add the next event of the journal to the summary."""
         if self.first is None:
-            event = self._take_plan(event)
+            event = self._extract_plan(event)
             self.first = event
         self.last = event
         self.count += 1
-        step_lists = {"step-intent": self.begun, "step-done": self.completed, "undo-intent": self.undoing}
-        if event.kind in step_lists:
-            steps_by_host = step_lists[event.kind]
-            for host in event.hosts:
-                steps_by_host.setdefault(host, []).append(event.step)
+        if event.kind == "step-intent":
+            _append_step(self.begun, event)
+        elif event.kind == "step-done":
+            _append_step(self.completed, event)
+        elif event.kind == "undo-intent":
+            _append_step(self.undoing, event)
         elif event.kind == "host-failed":
             self.failed |= dict.fromkeys(event.hosts, event.message)
         elif event.kind == "host-left":
+            # The hosts are left as they are, without a complete rollback.
             self.left |= dict.fromkeys(event.hosts, event.message)
         elif event.kind == "host-undone":
             self.undone.update(event.hosts)
@@ -98,25 +100,33 @@ class Run:
                 # The last event of a rollback lists the hosts that it has undone.
                 self.undone.update(event.hosts)
 
-    def _take_plan(self, event: Event) -> Event:
-        """Store the plan of the first event, or the ``problem`` with it; return the event without the plan."""
-        if event.kind != "run-started":
+    def _extract_plan(self, first_event: Event) -> Event:
+        """Store the change and the plan of the journal's first event; return the event without the plan."""
+        if first_event.kind != "run-started":
             self.problem = f"{self.path} has no beginning"
-            return event
-        self.change = str(event.data.get("change") or "?")
-        is_pool_plan = "wants" in event.data
+            return first_event
+        plan_json = first_event.data
+        self.change = str(plan_json.get("change") or "?")
+        # Only the plan for the node pools of a managed cluster has the key "wants".
+        is_pool_plan = "wants" in plan_json
         self.kind = find_change(self.change, of_pools=is_pool_plan)
+        self._store_plan(plan_json, first_event.hosts)
+        return first_event.model_copy(update={"data": {}})
+
+    def _store_plan(self, plan_json: dict[str, Any], run_hosts: Collection[str]) -> None:
+        """Parse and store the plan; set ``problem`` instead if it is invalid or lacks one of the ``run_hosts``."""
         try:
-            plan = read_plan(event.data)
+            plan = read_plan(plan_json)
         except ValidationError as e:
-            where = ".".join(str(part) for part in e.errors()[0]["loc"])
-            self.problem = f"{self.path}: its plan was written by another version of scaler ({where})"
+            first_error = e.errors()[0]
+            invalid_field = ".".join(str(part) for part in first_error["loc"])
+            self.problem = f"{self.path}: its plan was written by another version of scaler ({invalid_field})"
+            return
+        plan_hosts = {host.name for host in plan.hosts}
+        if plan_hosts.issuperset(run_hosts):
+            self.plan = plan
         else:
-            if set(event.hosts) <= {host.name for host in plan.hosts}:
-                self.plan = plan
-            else:
-                self.problem = f"{self.path}: its plan lacks some of its hosts"
-        return event.model_copy(update={"data": {}})
+            self.problem = f"{self.path}: its plan lacks some of its hosts"
 
     @cached_property
     def name(self) -> str:
@@ -125,8 +135,10 @@ class Run:
 
     @cached_property
     def order(self) -> tuple[datetime, str]:
-        """Return the sort key: the position among the cluster's runs or else the start time, then the name."""
-        return (self.position or self.began or datetime.min.replace(tzinfo=UTC), self.name)
+        """Return the sort key: the time from the index of shared journals or else the start time, then the name."""
+        earliest_time = datetime.min.replace(tzinfo=UTC)
+        time = self.shared_sort_time or self.began or earliest_time
+        return (time, self.name)
 
     @property
     def sort_time(self) -> datetime:
@@ -147,7 +159,10 @@ class Run:
     @property
     def hosts(self) -> tuple[str, ...]:
         """Return the names of the plan's hosts."""
-        return self.first.hosts if self.first and self.first.kind == "run-started" else ()
+        first_event = self.first
+        if first_event is None or first_event.kind != "run-started":
+            return ()
+        return first_event.hosts
 
     @property
     def job(self) -> str:
@@ -176,9 +191,12 @@ class Run:
 
     @property
     def abandons(self) -> str:
-        """Return the run that this run gives up; empty if none."""
-        # The plan of ``runs abandon`` has the effect "ends-run", and names the abandoned run in ``resumes``.
-        return self.plan.resumes if self.plan and self.kind.effect == "ends-run" else ""
+        """Return the name of the run that this run gives up with ``runs abandon``; empty if none."""
+        is_abandon_command = self.kind.effect == "ends-run"
+        if self.plan is None or not is_abandon_command:
+            return ""
+        # A plan has no field of its own for the abandoned run, so the command stores the name in ``resumes``.
+        return self.plan.resumes
 
     @property
     def status(self) -> str:
@@ -206,10 +224,11 @@ class Run:
         """Return the hosts on which all planned steps succeeded."""
         if self.plan is None:
             return set()
-        if self.problem and self.end:
-            # Events of steps may be missing, so only the result counts.
-            # The last event lists the hosts that succeeded.
-            return set(self.hosts if self.status == "done" else self.end.hosts)
+        journal_is_damaged = bool(self.problem)
+        if journal_is_damaged and self.end:
+            # Events of steps may be missing, so only the event that ended the run counts.
+            succeeded_hosts = self.hosts if self.status == "done" else self.end.hosts
+            return set(succeeded_hosts)
         planned_steps = defaultdict(list)
         for spec in self.plan.steps:
             for name in spec.hosts:
@@ -264,7 +283,7 @@ class Run:
     @property
     def repair_hint(self) -> str:
         """Return what to do about the run if it can be neither resumed nor rolled back."""
-        if not self.problem or self.is_blank or self.status == "done":
+        if not self.problem or self.never_started or self.status == "done":
             return _RUN_AGAIN
         move = shlex.join(["mv", str(self.path), f"{self.path}.checked"])
         first_action = _RUN_AGAIN if self.hosts else "check the cluster: scaler status"
@@ -289,15 +308,24 @@ class Run:
         return self.plan
 
 
+def _append_step(steps_by_host: dict[str, list[str]], event: Event) -> None:
+    """Append the step of ``event`` to the list of each of its hosts."""
+    for host in event.hosts:
+        steps_by_host.setdefault(host, []).append(event.step)
+
+
 def runs(cluster: str) -> list[Run]:
     """Return all runs on ``cluster`` since it was built, oldest first, including those whose journal cannot be read."""
-    current = []
+    current_runs = []
     for run in _read_all(cluster):
         # Only a self-managed cluster can be built again at its address.
-        is_of_former_cluster = isinstance(run.plan, Plan) and run_clusters.was_rebuilt(cluster, run.name)
+        is_self_managed = isinstance(run.plan, Plan)
+        is_of_former_cluster = is_self_managed and run_clusters.was_rebuilt(cluster, run.name)
         if not is_of_former_cluster:
-            current.append(run)
-    return _merge_copies(current, copies_dir(cluster), index.read(cluster))
+            current_runs.append(run)
+    downloads_dir = copies_dir(cluster)
+    shared_journal_index = index.read(cluster)
+    return _merge_copies(current_runs, downloads_dir, shared_journal_index)
 
 
 def _read_all(cluster: str) -> list[Run]:
@@ -309,33 +337,39 @@ def _read_all(cluster: str) -> list[Run]:
             return all_runs
 
 
-def _merge_copies(all_runs: Iterable[Run], copies: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
+def _merge_copies(all_runs: Iterable[Run], downloads_dir: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
     """Return each run once, oldest first, updated from its entry in the index of shared journals.
 
-    A run may have both a local journal and a downloaded one in the directory ``copies``. The local journal is chosen,
+    A run may have both a local journal and a downloaded copy in ``downloads_dir``. The local journal is chosen,
     unless the copy is more complete.
     """
     chosen: dict[str, Run] = {}
     for run in all_runs:
-        run.is_copy = run.path.parent == copies
+        run.is_copy = run.path.parent == downloads_dir
         if entry := entries.get(run.name):
             _apply_index_entry(run, entry)
-        # This machine's own journal comes before its copy.
-        if run.name not in chosen or _is_more_complete(run, chosen[run.name]):
+        # In ``all_runs``, a local journal comes before its copy.
+        local_run = chosen.get(run.name)
+        if local_run is None or _is_more_complete(run, local_run):
             chosen[run.name] = run
     return sorted(chosen.values(), key=lambda run: run.order)
 
 
 def _apply_index_entry(run: Run, entry: IndexEntry) -> None:
-    """Update ``run`` from its entry in the index of shared journals: its position and, for a copy, its state."""
-    run.position = entry.order
+    """Update ``run`` from its entry in the index of shared journals.
+
+    A journal that was downloaded from the cluster also gets its running state and its read error from the entry.
+    """
+    run.shared_sort_time = entry.order
     run.settled = entry.settled
     if not run.is_copy:
         return
-    run.running = entry.running and run.end is None
+    has_ended = run.end is not None
+    run.running = entry.running and not has_ended
     if entry.problem:
         run.problem = entry.problem
-        run.is_blank = False
+        # An invalid copy may have no events although the run has started.
+        run.never_started = False
 
 
 def _is_more_complete(copy: Run, original: Run) -> bool:
@@ -351,8 +385,9 @@ def read(path: Path) -> Run:
     reader = Reader(path)
     for event in reader:
         run.add(event)
-    run.is_blank = run.first is None and not reader.problem
-    if run.is_blank:
+    has_events = run.first is not None
+    run.never_started = not has_events and not reader.problem
+    if run.never_started:
         run.problem = f"{path} has no beginning"
     elif reader.problem:
         run.problem = reader.problem
@@ -379,7 +414,9 @@ class Chains:
     """
 
     def __init__(self, all_runs: Iterable[Run] = ()) -> None:
+        # Each host's chain: the runs that left it incomplete, oldest first.
         self.by_host: dict[str, list[Run]] = {}
+        # (run name, host) -> the later run that removed this run from the host's chain.
         self.ended_by: dict[tuple[str, str], Run] = {}
         self._hosts_by_run: dict[str, Collection[str]] = {}
         for run in all_runs:
@@ -395,23 +432,31 @@ class Chains:
             return affected_runs
         planned_hosts = set(run.hosts)
         self._hosts_by_run[run.name] = planned_hosts
-        # The target is the run that this run resumes or rolls back. Its hosts are visited too, since the new plan
-        # omits the hosts that need no more changes.
-        target = run.plan.resumes or run.plan.rolls_back
-        target_hosts = self._hosts_by_run.get(target, ())
-        for host in dict.fromkeys([*run.hosts, *target_hosts]):
-            old_chain = self.by_host.pop(host, [])
-            last_name = old_chain[-1].name if old_chain else ""
-            chain = old_chain.copy()
-            if host in planned_hosts or last_name == target:
-                _update_chain(chain, run, run.plan, host, planned=host in planned_hosts)
-            for removed_run in old_chain[len(chain) :]:
-                self.ended_by[removed_run.name, host] = run
-            if chain:
-                self.by_host[host] = chain
-            if old_chain and len(chain) != len(old_chain):
-                affected_runs.add(last_name)
+        # The new plan omits the hosts of the earlier run that need no more changes, so these hosts are visited too.
+        earlier_run_name = run.plan.resumes or run.plan.rolls_back
+        earlier_run_hosts = self._hosts_by_run.get(earlier_run_name, ())
+        unique_hosts = dict.fromkeys([*run.hosts, *earlier_run_hosts])
+        for host in unique_hosts:
+            old_chain = self.by_host.get(host, [])
+            responsible_run_name = old_chain[-1].name if old_chain else ""
+            is_in_plan = host in planned_hosts
+            new_chain = old_chain.copy()
+            if is_in_plan or responsible_run_name == earlier_run_name:
+                _update_chain(new_chain, run, run.plan, host, is_in_plan=is_in_plan)
+            self._replace_chain(host, new_chain, changed_by=run)
+            if old_chain and len(new_chain) != len(old_chain):
+                affected_runs.add(responsible_run_name)
         return affected_runs
+
+    def _replace_chain(self, host: str, new_chain: list[Run], changed_by: Run) -> None:
+        """Store the new list of the runs that left ``host`` incomplete, and record who ended the runs that it lacks."""
+        old_chain = self.by_host.pop(host, [])
+        # A chain changes only at its end.
+        removed_runs = old_chain[len(new_chain) :]
+        for removed_run in removed_runs:
+            self.ended_by[removed_run.name, host] = changed_by
+        if new_chain:
+            self.by_host[host] = new_chain
 
 
 def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
@@ -419,30 +464,45 @@ def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
     return Chains(all_runs).by_host
 
 
-def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, planned: bool) -> None:
-    """Update ``chain``, the runs that left ``host`` incomplete, with the next ``run``, which may still be running.
+def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, is_in_plan: bool) -> None:
+    """Update ``chain``, the runs that left ``host`` incomplete, with the next ``run`` and its ``plan``.
 
-    Without ``planned``, the host is only in the plan of the earlier run that ``run`` resumes, undoes or gives up.
+    A host that is not in the plan belongs to the earlier run that ``run`` resumes, rolls back or abandons.
     """
     if plan.rolls_back:
         if chain and chain[-1].name == plan.rolls_back:
             _roll_back_chain(chain, run, host)
-    elif run.abandons and not planned:
-        abandoned = _with_same_goal(chain[-1].plan, host, chain)
-        del chain[-len(abandoned) :]
-    elif plan.keeps_in_place(host) and plan.kind.effect != "maintenance":
-        # The run neither adds, removes nor maintains the host, so it completes no earlier run.
         return
-    elif host in plan.dead and host in run.finished:
-        # The dead host is removed, so nothing is left to finish on it.
+    if run.abandons and not is_in_plan:
+        _remove_abandoned_runs(chain, host)
+        return
+    adds_or_removes_host = not plan.keeps_in_place(host)
+    if adds_or_removes_host or plan.kind.effect == "maintenance":
+        _apply_host_result(chain, run, plan, host, is_in_plan=is_in_plan)
+
+
+def _remove_abandoned_runs(chain: list[Run], host: str) -> None:
+    """Remove the last run of ``chain``, and the runs directly before it that had the same goal for ``host``."""
+    last_run = chain[-1]
+    abandoned_runs = _with_same_goal(last_run.plan, host, chain)
+    del chain[-len(abandoned_runs) :]
+
+
+def _apply_host_result(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, is_in_plan: bool) -> None:
+    """Update ``chain``, the runs that left ``host`` incomplete, by how far ``run`` got on that host.
+
+    A host that is not in the plan needed no more changes, so it counts as finished.
+    """
+    if host in plan.dead and host in run.finished:
+        # The permanently lost host is removed, so nothing is left to finish on it.
         chain.clear()
-    elif not planned or host in run.finished:
-        _end_chain(chain, plan.kind)
+    elif not is_in_plan or host in run.finished:
+        _remove_completed_runs(chain, plan.kind)
     elif run.running or host in run.incomplete:
-        # A settled run is known to have been finished by a later run.
         if not run.settled:
             chain.append(run)
     else:
+        # The run failed, and left none of its own steps on the host.
         _add_undone_run(chain, run, host)
 
 
@@ -471,7 +531,7 @@ def _roll_back_chain(chain: list[Run], rollback: Run, host: str) -> None:
             del chain[-len(undone_runs) :]
 
 
-def _end_chain(chain: list[Run], change: ChangeEntry) -> None:
+def _remove_completed_runs(chain: list[Run], change: ChangeEntry) -> None:
     """Remove from ``chain``, a host's incomplete runs, the runs that the finished ``change`` completes.
 
     Maintenance, like a reboot, completes only the latest runs of the same kind. Any other change completes all runs.
@@ -547,10 +607,10 @@ class EarlierRuns:
 
     def committed(self) -> dict[str, str]:
         """Return, by host, why the steps of the earlier runs must not be undone; other hosts are left out."""
-        reasons = {host: self._commit_reason(host) for host in self.runs}
+        reasons = {host: self._reason_not_to_undo(host) for host in self.runs}
         return {host: why for host, why in reasons.items() if why}
 
-    def _commit_reason(self, host: str) -> str:
+    def _reason_not_to_undo(self, host: str) -> str:
         """Return why the steps of the earlier runs must not be undone on ``host``; empty if they may be."""
         for run in self.runs[host]:
             try:
@@ -594,16 +654,16 @@ def earlier_runs(plan: AnyPlan, earlier: Iterable[Run]) -> EarlierRuns:
 
     A run is continued if it left a host of the plan incomplete, and had the same goal for that host.
     """
-    names = {host.name for host in plan.hosts}
-    continued = {}
-    planned = {}
-    for host, chain in chains(earlier).items():
-        if host not in names:
+    plan_hosts = {host.name for host in plan.hosts}
+    continued_runs = {}
+    planned_steps = {}
+    for host, incomplete_runs in chains(earlier).items():
+        if host not in plan_hosts:
             continue
-        planned[host] = [spec.step for spec in plan.steps if host in spec.hosts]
-        if same_goal := _with_same_goal(plan, host, chain):
-            continued[host] = same_goal
-    return EarlierRuns(continued, planned)
+        planned_steps[host] = [spec.step for spec in plan.steps if host in spec.hosts]
+        if runs_with_same_goal := _with_same_goal(plan, host, incomplete_runs):
+            continued_runs[host] = runs_with_same_goal
+    return EarlierRuns(continued_runs, planned_steps)
 
 
 def merge_steps(*step_lists: Iterable[str]) -> tuple[str, ...]:
@@ -620,32 +680,34 @@ class History:
     def __init__(self, all_runs: Sequence[Run]) -> None:
         self.runs = {run.name: run for run in all_runs}
         host_chains = Chains(all_runs)
+        # Each host's chain: the runs that left it incomplete, oldest first.
         self._chains = host_chains.by_host
+        # (run name, host) -> the later run that removed this run from the host's chain.
         self._ended_by = host_chains.ended_by
-        # The pairs of a run's name and a host that the run left incomplete.
-        self._chained: set[tuple[str, str]] = set()
+        self._incomplete_run_host_pairs: set[tuple[str, str]] = set()
         for host, chain in self._chains.items():
-            self._chained |= {(run.name, host) for run in chain}
+            self._incomplete_run_host_pairs |= {(run.name, host) for run in chain}
         # The keys of these two are host names.
         self._last_run_that_changed: dict[str, Run] = {}
         self._last_run_that_finished: dict[str, Run] = {}
         # By the name of a run, the later runs that resume it or roll it back.
         self._followers: dict[str, list[Run]] = defaultdict(list)
         for run in all_runs:
-            self._index(run)
+            self._add_to_lookup_tables(run)
 
-    def _index(self, run: Run) -> None:
+    def _add_to_lookup_tables(self, run: Run) -> None:
         """Add ``run`` to the lookup tables: as a follower of the run that it resumes or rolls back, and by host."""
         if run.plan is None:
             return
-        target = run.plan.rolls_back or run.plan.resumes
-        self._followers[target].append(run)
+        earlier_run_name = run.plan.rolls_back or run.plan.resumes
+        self._followers[earlier_run_name].append(run)
         if run.is_rollback:
             return
         # If the journal is damaged, any host of its plan may have been changed.
         changed_hosts = run.hosts if run.problem else run.begun
         self._last_run_that_changed |= dict.fromkeys(changed_hosts, run)
-        self._last_run_that_finished |= {host: run for host in run.finished if not run.plan.keeps_in_place(host)}
+        added_or_removed_hosts = [host for host in run.finished if not run.plan.keeps_in_place(host)]
+        self._last_run_that_finished |= dict.fromkeys(added_or_removed_hosts, run)
 
     def changed_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run changed or rolled back, with the name of the later run.
@@ -657,7 +719,7 @@ class History:
 
     def _last_run_on(self, host: str, run: Run) -> Run:
         """Return the newest run that changed ``host`` or took it over from ``run``; ``run`` itself if there is none."""
-        if (run.name, host) in self._chained:
+        if (run.name, host) in self._incomplete_run_host_pairs:
             # The host is still incomplete, so the last run of its chain is responsible for it.
             return self._chains[host][-1]
         last = self._last_run_that_changed.get(host, run)
@@ -672,7 +734,7 @@ class History:
         followers = self._followers.get(run.name, ())
         successors = {}
         for host, last in self.changed_later(run).items():
-            if (run.name, host) in self._chained:
+            if (run.name, host) in self._incomplete_run_host_pairs:
                 successors[host] = last
             elif (run.name, host) in self._ended_by:
                 successors[host] = self._ended_by[run.name, host].name
@@ -712,9 +774,9 @@ class History:
         """Return whether ``run`` left hosts incomplete.
 
         If a damaged journal does not name the hosts, the run counts as unfinished, unless it has succeeded, is still
-        running, or is settled (known to have been finished by a later run).
+        running, or is known to have been finished by a later run.
         """
-        hosts_are_unknown = run.plan is None and not run.hosts and not run.is_blank
+        hosts_are_unknown = run.plan is None and not run.hosts and not run.never_started
         if hosts_are_unknown:
             return run.status not in {"done", "running"} and not run.settled
         return bool(self.incomplete_hosts(run))

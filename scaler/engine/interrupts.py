@@ -20,7 +20,7 @@ class Interrupts:
     def __init__(self) -> None:
         self.count = 0
         self._abortable = False
-        self._on_first: Callable[[], None] = lambda: None
+        self._on_first_signal: Callable[[], None] = lambda: None
 
     @contextmanager
     def listening(self) -> Iterator[None]:
@@ -41,9 +41,9 @@ class Interrupts:
                 signal.signal(number, previous_handlers[number])
 
     @contextmanager
-    def abortable(self, on_first: Callable[[], None]) -> Iterator[None]:
-        """Call ``on_first`` for the first signal, and raise KeyboardInterrupt for the second, in this context."""
-        self._on_first = on_first
+    def abortable(self, on_first_signal: Callable[[], None]) -> Iterator[None]:
+        """In this context, the first signal calls ``on_first_signal``, and the second raises KeyboardInterrupt."""
+        self._on_first_signal = on_first_signal
         self._abortable = True
         try:
             yield
@@ -54,6 +54,6 @@ class Interrupts:
         """Count one signal: the first one requests a stop, and any later one aborts the code that allows it."""
         self.count += 1
         if self.count == 1:
-            self._on_first()
+            self._on_first_signal()
         elif self._abortable:
             raise KeyboardInterrupt

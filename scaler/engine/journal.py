@@ -55,12 +55,12 @@ def runs_dir(cluster: str) -> Path:
 
 
 def copies_dir(cluster: str) -> Path:
-    """Return where the journals are that were read from ``cluster`` itself."""
+    """Return the directory for the journals that were downloaded from ``cluster``, where machines share them."""
     return state_dir() / cluster / "shared"
 
 
 def journal_paths(cluster: str) -> list[Path]:
-    """Return the journals of this machine and the copies of others, by the names of their runs."""
+    """Return the journals of this machine and the copies of others, sorted by the names of their runs."""
     paths = (*runs_dir(cluster).glob("*.jsonl"), *copies_dir(cluster).glob("*.jsonl"))
     return sorted(paths, key=lambda path: path.name)
 
@@ -142,6 +142,16 @@ def is_open(path: Path) -> bool:
     return False
 
 
+def _refuse_oversized_plan(plan_line: bytes) -> None:
+    """Raise InputError if the line with the plan takes more than half of a journal's maximum size."""
+    plan_limit = MAX_BYTES // 2
+    if len(plan_line) > plan_limit:
+        raise InputError(
+            f"the plan is too large for a journal: {len(plan_line) // _MB} MB, the limit is {plan_limit // _MB} MB",
+            hint="change fewer hosts at a time; nothing was changed",
+        )
+
+
 class Journal:
     """Write the events to ``<state>/<cluster>/runs/<run>.jsonl`` (mode 0600), and flush each line to the disk.
 
@@ -166,21 +176,17 @@ class Journal:
         if event.kind in {"step-progress", "notice"}:
             return
         if event.kind == "run-started":
-            event = event.model_copy(update={"job": os.environ.get(JOB_VARIABLE, ""), "message": self._operator})
+            event = self._with_job_and_operator(event)
         line = event.model_dump_json(exclude_defaults=True).encode() + b"\n"
-        plan_limit = MAX_BYTES // 2
-        if event.kind == "run-started" and len(line) > plan_limit:
-            raise InputError(
-                f"the plan is too large for a journal: {len(line) // _MB} MB, the limit is {plan_limit // _MB} MB",
-                hint="change fewer hosts at a time; nothing was changed",
-            )
+        if event.kind == "run-started":
+            _refuse_oversized_plan(line)
         try:
             if event.kind in {"run-started", "step-intent", "undo-intent"}:
-                self._reserve()
+                self._reserve_disk_space()
             self._append(line)
             self.recorded.append(event)
         except OSError as e:
-            # Half a line would make the rest of the journal unreadable.
+            # Rewind to the end of the last complete line: half a line would make the rest of the journal unreadable.
             with contextlib.suppress(OSError):
                 os.lseek(self._descriptor, self._written_bytes, os.SEEK_SET)
             raise ScalerError(
@@ -197,7 +203,12 @@ class Journal:
         os.fsync(self._descriptor)
         self._written_bytes += len(line)
 
-    def _reserve(self) -> None:
+    def _with_job_and_operator(self, first_event: Event) -> Event:
+        """Return the event with who started the run: the scheduled job, if any, and the operator as its message."""
+        job = os.environ.get(JOB_VARIABLE, "")
+        return first_event.model_copy(update={"job": job, "message": self._operator})
+
+    def _reserve_disk_space(self) -> None:
         """Reserve disk space for the events of the next step; raises OSError if the disk is full."""
         try:
             os.posix_fallocate(self._descriptor, self._written_bytes, RESERVED_BYTES)

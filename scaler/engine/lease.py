@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.holder import Holder
 
 # Renewals per lease duration: every 10 s for 60 s, so five renewals in a row may fail.
-RENEWALS = 6
+_RENEWALS_PER_DURATION = 6
 _ATTEMPTS = 4
 _RELEASE_ATTEMPTS = 3
 UNLOCK = "check that no run is changing this cluster, then: scaler unlock --i-checked"
@@ -36,56 +36,66 @@ class StalePlanError(LockedError):
 
 
 class Lease:
-    """Hold the Lease for one run; ``planned_at`` is the version of the Lease when planning started, if known."""
+    """Hold the Lease for one run; ``version_at_planning`` is its version when planning started, if known."""
 
     def __init__(
-        self, kube: Kube, clock: Clock, cluster: str, holder: Holder, seconds: int, planned_at: str | None = None
+        self,
+        kube: Kube,
+        clock: Clock,
+        cluster: str,
+        holder: Holder,
+        seconds: int,
+        version_at_planning: str | None = None,
     ) -> None:
         self._kube = kube
         self._clock = clock
         self._cluster = cluster
         self._holder = holder
         self._duration_seconds = seconds
-        self._planned_version = planned_at
+        self._version_at_planning = version_at_planning
         self._mutex = threading.Lock()
-        self._last_written: Held | None = None
+        self._cached_lease: Held | None = None
         self._tried_to_acquire = False
         self._why_lost = ""
         # The time of the last renewal, by the monotonic clock and by the wall clock.
         self._renewed_at = (0.0, 0.0)
 
-    def take(self, may_follow: Callable[[Held], bool]) -> None:
-        """Acquire the Lease if it is free, or if ``may_follow`` confirms that the run which holds it has ended.
+    def take(self, holder_has_ended: Callable[[Held], bool]) -> None:
+        """Acquire the Lease if it is free, or if ``holder_has_ended`` is true for the run that holds it.
 
         Raises LockedError with the holder, and StalePlanError if another run has held the Lease since planning started.
         If a response was lost, the Lease is read again to find out who holds it.
         """
         retry(
             self._clock,
-            lambda: self._try_to_take(may_follow),
+            lambda: self._try_to_take(holder_has_ended),
             when=lambda e: isinstance(e, LeaseChangedError | UnreachableError),
             attempts=_ATTEMPTS,
         )
 
-    def _try_to_take(self, may_follow: Callable[[Held], bool]) -> None:
+    def _try_to_take(self, holder_has_ended: Callable[[Held], bool]) -> None:
         """Read the Lease, and write this run as its holder.
 
-        Raises LockedError if another run holds it, unless ``may_follow`` confirms that this other run has ended.
+        Raises LockedError if another run holds it, unless ``holder_has_ended`` is true for that run.
         Raises StalePlanError if the Lease has changed since planning started.
         """
         current = lease.read(self._kube)
+        held_lease = current.held
         # An earlier attempt may have succeeded although its response was lost.
-        is_ours = current.held is not None and self._is_ours(current.held)
+        is_ours = held_lease is not None and self._is_ours(held_lease)
         if not is_ours:
-            if current.held and not may_follow(current.held):
-                raise self._refusal(current.held)
-            changed_since_planning = self._planned_version is not None and self._planned_version != current.version
-            if changed_since_planning:
-                raise StalePlanError(
-                    f"another run changed cluster {self._cluster} after this one was planned",
-                    hint="run the same command again; nothing was changed",
-                )
+            if held_lease and not holder_has_ended(held_lease):
+                raise self._refusal(held_lease)
+            self._must_be_unchanged_since_planning(current.version)
         self._write(current.version)
+
+    def _must_be_unchanged_since_planning(self, current_version: str) -> None:
+        """Raise StalePlanError if the Lease is known to have had another version when planning started."""
+        if self._version_at_planning is not None and self._version_at_planning != current_version:
+            raise StalePlanError(
+                f"another run changed cluster {self._cluster} after this one was planned",
+                hint="run the same command again; nothing was changed",
+            )
 
     def renew(self) -> None:
         """Renew the Lease; if another run holds it, ``must_hold`` raises an error from then on.
@@ -93,10 +103,10 @@ class Lease:
         Raises ScalerError if the Lease could not be written.
         """
         with self._mutex:
-            if self._last_written is None or self._why_lost:
+            if self._cached_lease is None or self._why_lost:
                 return
             try:
-                self._write(self._last_written.version)
+                self._write(self._cached_lease.version)
             except LeaseChangedError:
                 # Another run wrote the Lease, or this run did and the response was lost: read who holds it.
                 held = lease.inspect(self._kube)
@@ -110,8 +120,8 @@ class Lease:
         """Raise LockedError if another run holds the Lease, or if it expired because it could not be renewed."""
         renewal_failure = ""
         hint = "check that the API answers"
-        period = self._duration_seconds / RENEWALS
-        if self._age() > 2 * period:
+        renewal_interval = self._duration_seconds / _RENEWALS_PER_DURATION
+        if self._age() > 2 * renewal_interval:
             # The thread that renews the Lease has missed a turn.
             try:
                 self.renew()
@@ -141,34 +151,35 @@ class Lease:
                     self._free_if_ours()
                 except LeaseChangedError:
                     # Another run wrote the Lease, or this run did and the response was lost.
-                    self._forget_last_write()
+                    self._drop_cached_lease()
                 except UnreachableError:
                     if attempt == _RELEASE_ATTEMPTS:
                         raise
-                    self._forget_last_write()
+                    self._drop_cached_lease()
                 else:
                     return
 
     def _free_if_ours(self) -> None:
         """Free the Lease if this run is its holder, and stop renewing it."""
-        held = self._last_written or lease.inspect(self._kube)
+        held = self._cached_lease or lease.inspect(self._kube)
         if held and self._is_ours(held):
             lease.free(self._kube, held)
-        self._forget_last_write()
+        self._drop_cached_lease()
 
-    def _forget_last_write(self) -> None:
+    def _drop_cached_lease(self) -> None:
         """Drop the cached Lease, so that renewals stop and a further attempt to free it reads it from the cluster."""
-        self._last_written = None
+        self._cached_lease = None
 
     def _is_ours(self, held: Held) -> bool:
         """Return whether this run is the holder."""
         return held.holder.identity == self._holder.identity
 
     def _write(self, version: str) -> None:
-        """Write this run as the holder if the Lease still has ``version``; its age counts from before the request."""
+        """Write this run as the holder if the Lease still has ``version``."""
+        # The age counts from before the request, so the Lease expires for this run earlier than for other clients.
         sent_at = self._read_clocks()
         self._tried_to_acquire = True
-        self._last_written = lease.write(self._kube, self._holder, self._duration_seconds, self._clock.now(), version)
+        self._cached_lease = lease.write(self._kube, self._holder, self._duration_seconds, self._clock.now(), version)
         self._renewed_at = sent_at
 
     def _read_clocks(self) -> tuple[float, float]:
@@ -192,26 +203,26 @@ class Lease:
 
 @contextmanager
 def hold_lease(
-    lease: Lease, seconds: int, may_follow: Callable[[Held], bool], warn: Callable[[str], None]
+    lease: Lease, seconds: int, holder_has_ended: Callable[[Held], bool], warn: Callable[[str], None]
 ) -> Iterator[None]:
     """Acquire the Lease, renew it in a thread, and release it at the end, also after an error."""
     ended = threading.Event()
 
     def renew() -> None:
         """Renew the Lease periodically until the run has ended."""
-        period = seconds / RENEWALS
-        wait = period
+        renewal_interval = seconds / _RENEWALS_PER_DURATION
+        wait = renewal_interval
         while not ended.wait(wait):
-            wait = period
+            wait = renewal_interval
             try:
                 lease.renew()
             except ScalerError:
                 # The API may not answer for a moment while masters are changed: retry until the Lease expires.
-                wait = period / 4
+                wait = renewal_interval / 4
 
     thread = threading.Thread(target=renew, daemon=True)
     try:
-        lease.take(may_follow)
+        lease.take(holder_has_ended)
         thread.start()
         yield
     finally:

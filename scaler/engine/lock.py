@@ -28,7 +28,7 @@ _LOCKS = Path("/proc/locks")
 
 @contextmanager
 def locked(cluster: str, doing: str) -> Iterator[None]:
-    """Hold the cluster's lock; raises LockedError with the holder, its start time and its change.
+    """Hold the cluster's lock for the command ``doing``; raises LockedError if another command holds it.
 
     Without a writable state directory there is no lock: nothing can be changed then, since no run starts without a
     journal, but a plan can be shown.
@@ -49,6 +49,7 @@ def locked(cluster: str, doing: str) -> Iterator[None]:
         ) from None
     try:
         _write_holder(cluster, this_process(doing, datetime.now(UTC)))
+        # A killed scaler may have left Ansible processes behind that still change hosts.
         orphans.kill_orphans()
         yield
     finally:
@@ -57,7 +58,7 @@ def locked(cluster: str, doing: str) -> Iterator[None]:
 
 
 def this_process(doing: str, since: datetime, run: str = "") -> Holder:
-    """Return this process as the holder of a lock."""
+    """Return this process as the holder of a lock; ``doing`` is its command, like "add-node n1"."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 SCHEMA = "scaler/v1"
 _CLEAR_TO_END_OF_LINE = "\x1b[K"
-_NOT_WRITABLE = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOSPC, errno.EDQUOT}
+_NOT_WRITABLE_ERRNOS = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOSPC, errno.EDQUOT}
 
 
 class Output(StrEnum):
@@ -79,7 +79,8 @@ class Report:
     def say(self, message: str) -> None:
         """Print a progress message; with --output json, print nothing.
 
-        In text output, a ``Gauge`` overwrites the current line, and a ``Detail`` is printed only with --verbose.
+        In text output, two subclasses of str are special: a ``Gauge`` overwrites the current line, and a ``Detail``
+        is printed only with --verbose.
         """
         from scaler.model.base import Detail, Gauge
 
@@ -89,7 +90,7 @@ class Report:
             if isinstance(message, Gauge):
                 self._overwrite_line(message)
             elif self.verbose or not isinstance(message, Detail):
-                self.err.print(self._text(message), style="dim")
+                self.err.print(self._format_for_people(message), style="dim")
 
     def _overwrite_line(self, message: str) -> None:
         """On a terminal, show ``message`` in the current line, where the next output replaces it."""
@@ -196,9 +197,9 @@ class Report:
             typer.echo(f"digest: {self.digest.value}")
         if self.committed:
             typer.echo(f"committed the inventory as {self.committed[:12]}; to share it: git push")
-        for name, advice in self._installer_advice().items():
+        for installer_name, advice in self._installer_advice().items():
             # Not wrapped, so that its lines can be copied.
-            typer.secho(f"later: {name}: {hints.for_cluster(advice)}", fg="yellow")
+            typer.secho(f"later: {installer_name}: {hints.for_cluster(advice)}", fg="yellow")
 
     def _installer_advice(self) -> dict[str, str]:
         """Return {installer name: advice} for the installer that built the cluster.
@@ -210,15 +211,16 @@ class Report:
             return {}
         return {update.name: update.text}
 
-    def _text(self, message: str) -> str:
+    def _format_for_people(self, message: str) -> str:
         """Return ``message`` for people: long lists shortened unless --verbose, and the cluster added to commands."""
-        return hints.for_cluster(shown(message, verbose=self.verbose))
+        shortened = shown(message, verbose=self.verbose)
+        return hints.for_cluster(shortened)
 
     def _print_error(self, error: ScalerError) -> None:
         """Print the message of ``error``, and its hint as the next step."""
-        self.err.print(f"error: {self._text(error.message)}", style="red")
+        self.err.print(f"error: {self._format_for_people(error.message)}", style="red")
         if error.hint:
-            first, *others = self._text(error.hint).split("\n")
+            first, *others = self._format_for_people(error.hint).split("\n")
             self.err.print(f"next:  {first}")
             # Further lines can be commands or lines of a file, which must not be wrapped.
             self.err.file.writelines(f"{line}\n" for line in others)
@@ -230,6 +232,7 @@ def reporting(command: str, output: Output, *, verbose: bool = False, reports_co
     report = Report(command, output, verbose=verbose, reports_commit=reports_commit)
     try:
         _check_command_line(report)
+        # Pin each kubeconfig to the cluster that it names at its first read, until the command ends.
         with pins.for_command():
             yield report
     except ScalerError as e:
@@ -239,7 +242,7 @@ def reporting(command: str, output: Output, *, verbose: bool = False, reports_co
     except typer.Abort:
         report.fail(AbortedError("aborted: no answer"))
     except Exception as e:  # noqa: BLE001 - a program that reads JSON must not be left without an answer
-        if isinstance(e, OSError) and e.filename and e.errno in _NOT_WRITABLE:
+        if isinstance(e, OSError) and e.filename and e.errno in _NOT_WRITABLE_ERRNOS:
             # fail() ends the command, so this error gets no traceback.
             report.fail(ScalerError(f"{e.filename}: {e.strerror}", hint="check its permissions and the free space"))
         traceback.print_exc()
@@ -254,6 +257,7 @@ def _check_command_line(report: Report) -> None:
     context = get_current_context(silent=True)
     if context is None:
         return
-    warnings = [*typed.check(context), *unused_options.warnings(report.command, context)]
-    for warning in warnings:
+    repeated_option_warnings = list(typed.check(context))
+    unused_option_warnings = unused_options.warnings(report.command, context)
+    for warning in repeated_option_warnings + unused_option_warnings:
         report.warn(warning)
