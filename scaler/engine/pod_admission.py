@@ -44,7 +44,7 @@ def predict(session: Connected, plan: AnyPlan) -> str:
     needed = _needed_pods(session, plan)
     if needed is None:
         return ""
-    namespace = _namespace(session, "plan")
+    namespace = _scratch_namespace(session, "plan")
     return _try_all(plan, needed, lambda pods: admission.predict(namespace, pods), will_run=False)
 
 
@@ -56,11 +56,11 @@ def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
     needed = _needed_pods(session, plan)
     if needed is None:
         return ""
-    namespace = _namespace(session, f"{run}-plan")
+    namespace = _scratch_namespace(session, f"{run}-plan")
     opened = False
 
     def attempt(pods: admission.Needed) -> str:
-        """Try ``pods``; the namespace is opened for the first attempt."""
+        """Try ``pods``, and return an empty warning; the first attempt opens the namespace."""
         nonlocal opened
         if not opened:
             namespace.open()
@@ -72,12 +72,16 @@ def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
         # The returned warning is dropped: the steps themselves report the tests that they could not run.
         _try_all(plan, needed, attempt, will_run=True)
     finally:
-        warning = namespace.clean_up() if opened and namespace.temporary else ""
-    return warning
+        clean_up_warning = ""
+        if opened and namespace.temporary:
+            clean_up_warning = namespace.clean_up()
+    return clean_up_warning
 
 
-def _namespace(session: Connected, run: str) -> ScratchNamespace:
-    return ScratchNamespace(session.kube, session.clock, run, session.cluster.settings.verify_pods)
+def _scratch_namespace(session: Connected, run: str) -> ScratchNamespace:
+    """Return the namespace for the test pods of ``run``, without creating it."""
+    test_pod_settings = session.cluster.settings.verify_pods
+    return ScratchNamespace(session.kube, session.clock, run, test_pod_settings)
 
 
 def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: _Attempt, *, will_run: bool) -> str:
@@ -88,23 +92,27 @@ def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: _Attempt, *, will
     """
     drain_warning = ""
     caveat = ""
-    if needed.drains:
-        drain_pods = needed._replace(joining=())
+    has_drain = needed.drains
+    has_smoke_tests = bool(needed.joining)
+    if has_drain:
+        drain_pods = admission.Needed(needed.image, drains=True)
         try:
             drain_warning = attempt(drain_pods)
         except RefusedError as e:
-            if _is_retried_later(e, plan, needed, will_run=will_run):
+            # A drain skips its test pod, and warns, if the kubeconfig may not create namespaces.
+            drain_skips_pod = isinstance(e, NotAllowedError)
+            if _drain_retries_webhook(e, plan, needed, will_run=will_run):
                 caveat = " (the new node joins, but the old one is drained only once the webhook answers)"
-            # A drain continues without its check, and warns, if the kubeconfig may not create namespaces.
-            elif not isinstance(e, NotAllowedError):
-                raise _refusal(e) from e
-    if not needed.joining:
+            elif not drain_skips_pod:
+                raise _preflight_error(e) from e
+    if not has_smoke_tests:
         return drain_warning
-    smoke_test_pods = needed._replace(drains=False)
-    return _try_smoke_tests(plan, smoke_test_pods, attempt, caveat) or drain_warning
+    smoke_test_pods = admission.Needed(needed.image, joining=needed.joining)
+    smoke_test_warning = _try_smoke_tests(plan, smoke_test_pods, attempt, caveat)
+    return smoke_test_warning or drain_warning
 
 
-def _is_retried_later(error: RefusedError, plan: AnyPlan, needed: admission.Needed, *, will_run: bool) -> bool:
+def _drain_retries_webhook(error: RefusedError, plan: AnyPlan, needed: admission.Needed, *, will_run: bool) -> bool:
     """Return whether ``error`` is a webhook that is down, and that the check before the drain will try again."""
     if not error.webhook_is_down:
         return False
@@ -122,16 +130,18 @@ def _try_smoke_tests(plan: AnyPlan, pods: admission.Needed, attempt: _Attempt, c
     try:
         return attempt(pods)
     except (RefusedError, KubeError) as e:
-        refused = e if isinstance(e, RefusedError) else refused_pods([e])
-        if blocks_joins(e):
-            raise _refusal(refused) from e
+        refused_error = e if isinstance(e, RefusedError) else refused_pods(errors=[e])
+        join_would_fail_too = blocks_joins(e)
+        if join_would_fail_too:
+            raise _preflight_error(refused_error) from e
         if plan.allow_untested:
-            return f"smoke tests that cannot run are left for later{caveat}: {refused.message}"
-        how = "set allow_untested: true in the job's action" if os.environ.get(JOB_VARIABLE) else "add --allow-untested"
-        raise _refusal(refused, f"; to continue without the smoke tests, {how}{caveat}") from e
+            return f"smoke tests that cannot run are left for later{caveat}: {refused_error.message}"
+        runs_as_job = bool(os.environ.get(JOB_VARIABLE))
+        how = "set allow_untested: true in the job's action" if runs_as_job else "add --allow-untested"
+        raise _preflight_error(refused_error, f"; to continue without the smoke tests, {how}{caveat}") from e
 
 
-def _refusal(error: RefusedError, way_out: str = "") -> PreflightError:
+def _preflight_error(error: RefusedError, way_out: str = "") -> PreflightError:
     return PreflightError(error.message, hint=f"{error.hint}{way_out}; nothing was changed")
 
 
@@ -151,16 +161,22 @@ def _needed_pods(session: Connected, plan: AnyPlan) -> admission.Needed | None:
     taints_per_new_node: list[tuple[Taint, ...]] = []
     if isinstance(plan, Plan):
         taints_per_new_node = _taints_of_joining_nodes(session, plan)
-    elif isinstance(plan, PoolPlan) and plan.wants.verify:
-        existing_nodes = plan.wants.verify.before
-        target_size = plan.wants.size or 0
-        # The plan asks for smoke tests, so try the pod of one node even if the pool does not grow.
-        new_node_count = max(target_size - len(existing_nodes), 1)
+    elif isinstance(plan, PoolPlan):
         no_taints: tuple[Taint, ...] = ()
-        taints_per_new_node = [no_taints] * new_node_count
+        taints_per_new_node = [no_taints] * _count_pool_nodes_to_test(plan)
     if not taints_per_new_node and not drain_needs_pod:
         return None
     return admission.Needed(settings.verify_image, joining=taints_per_new_node, drains=drain_needs_pod)
+
+
+def _count_pool_nodes_to_test(plan: PoolPlan) -> int:
+    """Return the number of nodes that a cloud's pool gains, at least 1; 0 if the plan has no smoke tests."""
+    smoke_tests = plan.wants.verify
+    if not smoke_tests:
+        return 0
+    existing_nodes = smoke_tests.before
+    target_size = plan.wants.size or 0
+    return max(target_size - len(existing_nodes), 1)
 
 
 def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint, ...]]:
@@ -171,9 +187,9 @@ def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint
     all_taints = []
     for name in largest_batch:
         taints = [startup_taint.TAINT, CORDON] if name in with_startup_taint else [CORDON]
-        pool_taints = labels_and_taints(
-            session.cluster.settings.pools, plan.host(name).pool, failure_domain=None
-        ).taints
+        pool_name = plan.host(name).pool
+        pool_taints = labels_and_taints(session.cluster.settings.pools, pool_name, failure_domain=None).taints
+        # Convert the taints of the inventory to the type that Nodes have.
         taints += [Taint.model_validate(taint.model_dump()) for taint in pool_taints]
         all_taints.append(tuple(taints))
     return all_taints

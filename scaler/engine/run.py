@@ -76,15 +76,15 @@ class Engine:
         self.interrupts = interrupts or Interrupts()
         # Reentrant, since a signal may arrive while an event is being sent.
         self._send_lock = threading.RLock()
-        # By host: why it failed, why it was not rolled back, and the error that its step raised.
+        # Each host that failed, with the reason.
         self._failed_hosts: dict[str, str] = {}
-        self._not_undone: dict[str, str] = {}
-        self._causes: dict[str, ScalerError] = {}
+        self._why_not_undone_by_host: dict[str, str] = {}
+        self._errors_by_host: dict[str, ScalerError] = {}
         self._begun_steps: list[StepSpec] = []
         self._earlier_runs = before or EarlierRuns()
-        self._committed = self._earlier_runs.committed()
+        self._why_irreversible_by_host = self._earlier_runs.committed()
         # The hosts that passed an irreversible step in this run.
-        self._newly_committed: set[str] = set()
+        self._newly_irreversible_hosts: set[str] = set()
         # The hosts that get no further steps because another host failed.
         self._stopped_hosts: set[str] = set()
         self._seconds_by_step: dict[str, float] = {}
@@ -102,7 +102,7 @@ class Engine:
             self._route_messages(step="", names=())
             try:
                 for spec in plan.steps:
-                    if self.interrupts.count:
+                    if self.interrupts.count > 0:
                         raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
                     may_continue = self._run_step(plan, spec)
                     if not may_continue:
@@ -119,16 +119,16 @@ class Engine:
         self._begun_steps = []
         for name, started in begun.items():
             self._begun_steps += [StepSpec(step=step, hosts=(name,)) for step in started]
-        self._committed = dict(keeps)
+        self._why_irreversible_by_host = dict(keeps)
         with self._reporting(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:
-                if self.interrupts.count:
+                if self.interrupts.count > 0:
                     raise AbortedError(f"stopped before {host.name}, in run {self._run}")
                 self._check_clock()
                 self._undo(host)
         self._context.finish()
-        self._failed_hosts = dict(self._not_undone)
-        rolled_back = tuple(host.name for host in plan.hosts if host.name not in self._not_undone)
+        self._failed_hosts = dict(self._why_not_undone_by_host)
+        rolled_back = tuple(host.name for host in plan.hosts if host.name not in self._why_not_undone_by_host)
         return self._finish(rolled_back)
 
     @contextmanager
@@ -138,8 +138,8 @@ class Engine:
         ``hint`` returns the commands that continue the run; they are added to the error.
         """
         names = [host.name for host in plan.hosts]
-        continues = self._earlier_runs.names_by_host()
-        self._send("run-started", hosts=names, data=plan.to_json(), version=VERSION, continues=continues)
+        continued_runs = self._earlier_runs.names_by_host()
+        self._send("run-started", hosts=names, data=plan.to_json(), version=VERSION, continues=continued_runs)
         try:
             with self.interrupts.listening(), self.interrupts.abortable(self._announce_stop):
                 yield
@@ -155,8 +155,8 @@ class Engine:
     def _continuation_hint(self) -> str:
         """Return the commands that resume this run and, if any host allows it, roll it back."""
         plan = self._context.plan
-        uncommitted = [host.name for host in plan.hosts if host.name not in self._committed]
-        undoable = any(not commit_reason(plan, self._begun_on(name), completed=()) for name in uncommitted)
+        reversible_hosts = [host.name for host in plan.hosts if host.name not in self._why_irreversible_by_host]
+        undoable = any(not commit_reason(plan, self._begun_on(name), completed=()) for name in reversible_hosts)
         return plan.next_commands(self._run, undoable=undoable)
 
     def _begun_on(self, name: str) -> list[str]:
@@ -172,13 +172,13 @@ class Engine:
             run=self._run,
             succeeded=succeeded,
             failed=self._failed_hosts,
-            left=self._not_undone,
+            left=self._why_not_undone_by_host,
             seconds=self._seconds_by_step,
             measures=self._context.measures,
             later=self._context.later,
             warnings=tuple(self._context.warnings),
             waiting=self._waiting_hosts(),
-            causes=self._causes,
+            causes=self._errors_by_host,
         )
         self._send_end(outcome)
         return outcome
@@ -204,6 +204,7 @@ class Engine:
     def _waiting_hosts(self) -> tuple[str, ...]:
         """Return the hosts that have not failed and have steps that were not started."""
         if self._failed_hosts and self._context.plan.on_failure == "undo-all":
+            # The failure has started the rollback of all hosts, so none waits for a step.
             return ()
         begun = set(self._begun_steps)
         waiting = set(self._stopped_hosts)
@@ -230,8 +231,7 @@ class Engine:
         self._record_results(spec.step, succeeded, failures)
         if failures:
             self._handle_failures(plan, failures)
-        self._send("step-done", spec.step, succeeded, message=self._context.step_result, data=self._changed_roster())
-        self._context.step_result = ""
+        self._end_step(spec, succeeded)
         other_hosts_continue = plan.on_failure in {"isolate", "undo"}
         return not failures or other_hosts_continue
 
@@ -239,9 +239,17 @@ class Engine:
         """Check the clock and the Lease, then record that the step starts on the hosts ``names``."""
         self._check_clock()
         self._context.fence()
-        self._send("step-intent", spec.step, names, data=self._changed_roster())
+        changed_members = self._take_roster_update()
+        self._send("step-intent", spec.step, names, data=changed_members)
         self._route_messages(spec.step, names)
         self._begun_steps.append(spec)
+
+    def _end_step(self, spec: StepSpec, succeeded: Sequence[str]) -> None:
+        """Record that the step is done on the hosts that ``succeeded``, and clear its result for the next step."""
+        result_message = self._context.step_result
+        changed_members = self._take_roster_update()
+        self._send("step-done", spec.step, succeeded, message=result_message, data=changed_members)
+        self._context.step_result = ""
 
     def _record_results(self, step: str, succeeded: Sequence[str], failures: Failures) -> None:
         """Report the failed hosts; if ``step`` cannot be undone, record that the other hosts have passed it."""
@@ -249,10 +257,10 @@ class Engine:
             self._failed_hosts[name] = reason
             self._send("host-failed", step, [name], reason)
         if why_irreversible := steps.find(step).commits:
-            self._committed |= dict.fromkeys(succeeded, why_irreversible)
-            self._newly_committed.update(succeeded)
+            self._why_irreversible_by_host |= dict.fromkeys(succeeded, why_irreversible)
+            self._newly_irreversible_hosts.update(succeeded)
 
-    def _changed_roster(self) -> dict[str, Any]:
+    def _take_roster_update(self) -> dict[str, Any]:
         """Return the roster (the cluster's members) as data for an event, and remember it as reported.
 
         The data is empty if there is no roster, or if it has not changed since the last call.
@@ -278,7 +286,7 @@ class Engine:
     def _stop_waiting_hosts(self, plan: AnyPlan) -> list[str]:
         """Exclude the waiting hosts from further steps; return the ones on which a step was started."""
         # A host that cannot be rolled back is safest when it is finished.
-        to_stop = set(self._waiting_hosts()) - self._newly_committed - self._stopped_hosts
+        to_stop = set(self._waiting_hosts()) - self._newly_irreversible_hosts - self._stopped_hosts
         self._stopped_hosts |= to_stop
         return [host.name for host in plan.hosts if host.name in to_stop and self._begun_on(host.name)]
 
@@ -318,7 +326,7 @@ class Engine:
         try:
             return steps.find(spec.step).apply(self._context, hosts)
         except ScalerError as e:
-            self._causes |= {host.name: e for host in hosts}
+            self._errors_by_host |= {host.name: e for host in hosts}
             return {host.name: e.with_hint for host in hosts}
 
     def _undo(self, host: Subject) -> None:
@@ -349,15 +357,15 @@ class Engine:
         """Return why the host ``name`` must not be rolled back; None if it may be."""
         if name in self._context.held:
             return self._context.held[name]
-        if name in self._committed:
-            return self._committed[name]
-        if isinstance(self._causes.get(name), UntestedError):
+        if name in self._why_irreversible_by_host:
+            return self._why_irreversible_by_host[name]
+        if isinstance(self._errors_by_host.get(name), UntestedError):
             return "its node has joined, and waits for its smoke tests"
         return None
 
     def _report_not_undone(self, name: str, why: str, step: str = "") -> None:
         """Record and report that the host ``name`` keeps changes; ``step`` is the one whose undo failed, if any."""
-        self._not_undone[name] = why
+        self._why_not_undone_by_host[name] = why
         self._send("host-left", step, [name], why)
 
     def _route_messages(self, step: str, names: Sequence[str]) -> None:

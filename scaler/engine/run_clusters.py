@@ -26,8 +26,9 @@ def path(cluster: str, run: str) -> Path:
 def record(cluster: Cluster | CloudCluster, run: str) -> None:
     """Store the server and the CA that the command's kubeconfig names, as the cluster in which ``run`` began."""
     pin = pins.find(cluster.settings.admin_kubeconfig)
-    if pin and pin.identity:
-        content = json.dumps(pin.identity._asdict()).encode()
+    server_and_ca = pin.identity if pin else None
+    if server_and_ca:
+        content = json.dumps(server_and_ca._asdict()).encode()
         write_atomically(path(cluster.name, run), content, mode=0o600)
 
 
@@ -40,13 +41,14 @@ def read(cluster: str, run: str) -> pins.PinnedCluster | None:
 
 def was_rebuilt(cluster: str, run: str) -> bool:
     """Return whether the cluster was built again since ``run``: the same server now has another CA."""
-    identities = pins.identities().values()
-    if not identities:
+    # The server and the CA of each kubeconfig that this command has read.
+    current_clusters = pins.identities().values()
+    if not current_clusters:
         return False
     recorded = read(cluster, run)
     if recorded is None:
         return False
-    return any(current.server == recorded.server and not current.shares_ca(recorded) for current in identities)
+    return any(current.server == recorded.server and not current.shares_ca(recorded) for current in current_clusters)
 
 
 def forget(cluster: str, runs: Iterable[str]) -> None:

@@ -42,13 +42,13 @@ _UNKNOWN_LEASE_VERSION = "unknown"
 class Runner(Protocol):
     """Connect to one cluster of any kind and run plans on it.
 
-    ``planned_at`` is the version of the cluster's Lease before planning started: each later holder changes it.
-    ``other`` is the run that held it then, if any. ``shared`` are the journals that the cluster had then.
+    Each new holder of the cluster's Lease changes its version. ``other_run`` is the run that held the Lease when
+    planning started, if any. ``shared_journals`` are the journals that the cluster had then.
     """
 
     cluster: Any
     clock: Clock
-    planned_at: str | None = None
+    lease_version_at_planning: str | None = None
     other: Held | None = None
     shared: SharedJournals | None = None
 
@@ -67,18 +67,17 @@ class Runner(Protocol):
     def begin_planning(self, *, newest: int = 0) -> None:
         """Record the state of the Lease and download the journals, before planning reads the cluster.
 
-        Sets ``planned_at`` to the Lease's version, ``other`` to the run that still holds it, and ``shared`` to the
-        result of the download. ``newest`` is the number of recent runs to download besides the unfinished ones.
+        ``newest`` is the number of recent runs to download besides the unfinished ones.
         """
         try:
             lease = leases.read(self.kube)
-            self.planned_at = lease.version
+            self.lease_version_at_planning = lease.version
             self.other = None
             if lease.held and not self._has_ended(lease.held):
                 self.other = lease.held
         except ScalerError as e:
             # Planning itself reports an API that does not answer.
-            self.planned_at = _UNKNOWN_LEASE_VERSION
+            self.lease_version_at_planning = _UNKNOWN_LEASE_VERSION
             self.shared = download.SharedJournals(error=e)
         else:
             self.download_journals(newest=newest)
@@ -86,12 +85,12 @@ class Runner(Protocol):
     @property
     def has_api(self) -> bool:
         """Return whether the API answered when planning started."""
-        return self.planned_at != _UNKNOWN_LEASE_VERSION
+        return self.lease_version_at_planning != _UNKNOWN_LEASE_VERSION
 
     def download_journals(self, *, newest: int = 0) -> SharedJournals:
         """Copy the journals of all unfinished runs, and of the ``newest`` most recent runs, to this machine.
 
-        The result is also kept in ``shared``. A failure is not raised, but returned as the result's ``error``.
+        The result is also kept in ``shared_journals``. A failure is returned as the result's ``error``.
         """
         try:
             self.shared = download.download(self.kube, self.clock, self.name, newest=newest)
@@ -100,7 +99,7 @@ class Runner(Protocol):
         return self.shared
 
     def all_runs(self) -> list[history.Run]:
-        """Return all runs of all machines, oldest first; ``shared`` has the reason if some may be missing."""
+        """Return all runs of all machines, oldest first; ``shared_journals`` has the reason if some may be missing."""
         if self.has_api:
             self.download_journals(newest=download.ALL)
         return history.runs(self.name)
@@ -119,7 +118,8 @@ class Runner(Protocol):
         context = self.context(plan, run)
         admission_warning = pod_admission.must_admit(self, plan, run)
         context.warn(admission_warning)
-        past_runs = [] if plan.of_pools else history.runs(self.name)
+        changes_cloud_pools = plan.of_pools
+        past_runs = [] if changes_cloud_pools else history.runs(self.name)
         continued_runs = history.earlier_runs(plan, past_runs)
         continued_runs.restore_into(context)
         return self.journalled(plan, run, context, observers, Engine.run, continued_runs)
@@ -142,8 +142,10 @@ class Runner(Protocol):
         process = lock.this_process(plan.change, self.clock.now())
         operator = f"{process.user}@{process.host}"
         with interrupts.listening(), closing(Journal(self.name, run, operator)) as journal:
+            # Store the run's name in the local lock.
             lock.note_run(self.name, run)
             with self._holding_lease(plan, run, context, observers):
+                # Store the cluster's identity, so that the run cannot be continued in another cluster.
                 run_clusters.record(self.cluster, run)
                 uploader = Uploader(self.name, context, journal, self.shared)
                 engine = Engine(context, [journal, uploader, *observers], interrupts, run=run, before=before)
@@ -172,21 +174,22 @@ class Runner(Protocol):
         names = " ".join(host.name for host in plan.hosts)
         holder = lock.this_process(f"{plan.change} {names}", self.clock.now(), run)
         seconds = self.cluster.settings.lease_seconds
-        warn = partial(self._notify, observers, "lease-left", run)
+        warn_if_not_released = partial(self._notify, observers, "lease-left", run)
+        stack = ExitStack()
 
-        def take(planned_at: str | None) -> None:
+        def take(expected_version: str | None) -> None:
             """Acquire the Lease until the run ends, and let the engine check it before each step."""
-            lease = Lease(self.kube, self.clock, self.name, holder, seconds, planned_at)
-            stack.enter_context(hold_lease(lease, seconds, self._has_ended, warn))
+            lease = Lease(self.kube, self.clock, self.name, holder, seconds, expected_version)
+            stack.enter_context(hold_lease(lease, seconds, self._has_ended, warn_if_not_released))
             context.fence = lease.must_hold
             # A later request for the Lease has nothing to do.
             context.take_lease = lambda: None
 
-        with ExitStack() as stack:
+        with stack:
             if plan.without_api:
-                context.take_lease = partial(take, planned_at=None)
+                context.take_lease = partial(take, expected_version=None)
             else:
-                take(self.planned_at)
+                take(self.lease_version_at_planning)
             yield
 
     def _has_ended(self, held: Held) -> bool:

@@ -18,17 +18,19 @@ if TYPE_CHECKING:
 
 def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
     """Raise InputError if ``plan`` continues or rolls back a run that began in another cluster."""
-    # The pin's identity is the server and the CA that the kubeconfig names for this command.
+    # The pin remembers the server and the CA that the kubeconfig named when this command first read it.
     pin = pins.find(cluster.settings.admin_kubeconfig)
     if not pin or not pin.identity:
         return
+    current_cluster = pin.identity
     for run in _continued_runs(cluster.name, plan):
         if isinstance(run.plan, Plan):
-            # The run itself may have written another server into the kubeconfig.
-            pin.allow(move.new for move in run.plan.endpoint_moves)
-        recorded = run_clusters.read(cluster.name, run.name)
-        if recorded and not pin.is_same(recorded, pin.identity):
-            raise _refusal(cluster, run.name, recorded, pin.identity)
+            # If the run moves the API endpoint, the new address counts as the same cluster.
+            new_endpoints = [move.new for move in run.plan.endpoint_moves]
+            pin.allow(new_endpoints)
+        original_cluster = run_clusters.read(cluster.name, run.name)
+        if original_cluster and not pin.is_same(original_cluster, current_cluster):
+            raise _refusal(cluster, run.name, original_cluster, current_cluster)
 
 
 def _continued_runs(cluster: str, plan: AnyPlan) -> list[history.Run]:

@@ -38,18 +38,20 @@ class Filter:
         self._message_limit = _MAX_MESSAGE_LENGTH
 
     def line(self, event: Event) -> bytes:
-        """Return the next event as a line of JSON, without secrets, undeclared data and control characters."""
+        """Return the next event as a line of JSON, without secrets, local data and control characters."""
         data = event.data
         if event.kind == "run-started":
             self._configure(event)
             data = self._shared_plan(data)
         elif event.kind == "step-fact":
-            data = _declared(data, path="fact")
+            data = _shareable_part(data, path="fact")
         elif event.kind == "run-ended" and "notes" in data:
-            notes = [self._message(note) for note in data["notes"][:_MAX_NOTES]]
+            notes = [self._redact_and_shorten(note) for note in data["notes"][:_MAX_NOTES]]
             data = {**data, "notes": notes}
-        fields = event.model_dump(exclude_defaults=True) | {"data": data, "message": self._message(event.message)}
-        shared = Event(**_printable(fields))
+        fields = event.model_dump(exclude_defaults=True)
+        fields["data"] = data
+        fields["message"] = self._redact_and_shorten(event.message)
+        shared = Event(**_strip_control_characters(fields))
         return shared.model_dump_json(exclude_defaults=True).encode() + b"\n"
 
     def _configure(self, first: Event) -> None:
@@ -57,35 +59,38 @@ class Filter:
         self._secrets = set()
         for host in first.data.get("hosts", ()):
             self._secrets.update(secrets_in(host.get("variables")))
-        share_of_host = _MAX_TOTAL_LENGTH // max(1, len(first.hosts))
-        self._message_limit = max(_MIN_MESSAGE_LIMIT, min(_MAX_MESSAGE_LENGTH, share_of_host))
+        length_per_host = _MAX_TOTAL_LENGTH // max(1, len(first.hosts))
+        self._message_limit = max(_MIN_MESSAGE_LIMIT, min(_MAX_MESSAGE_LENGTH, length_per_host))
 
     def _shared_plan(self, plan: dict[str, Any]) -> dict[str, Any]:
-        """Return the part of ``plan`` that the catalog shares for its change, with redacted warnings."""
+        """Return the part of ``plan`` that other machines may read, with redacted warnings."""
+        # Only a plan for a cloud's node pools has the key "wants".
         is_pool_plan = "wants" in plan
-        change = find_change(plan["change"], of_pools=is_pool_plan)
-        warnings = [self._message(warning) for warning in plan.get("warnings", ())]
-        return {**_declared(plan, path="plan", more_keys=change.fields), "warnings": warnings}
+        catalog_entry = find_change(plan["change"], of_pools=is_pool_plan)
+        warnings = [self._redact_and_shorten(warning) for warning in plan.get("warnings", ())]
+        shared_plan = _shareable_part(plan, path="plan", more_keys=catalog_entry.fields)
+        return {**shared_plan, "warnings": warnings}
 
-    def _message(self, text: str) -> str:
+    def _redact_and_shorten(self, text: str) -> str:
         """Return ``text`` without secrets, shortened to the limit for one message."""
         # More is redacted than is kept, so that a secret which crosses the limit is still recognised.
         text = redact(text[: 4 * self._message_limit], self._secrets)
         return text if len(text) <= self._message_limit else text[: self._message_limit - 1] + "…"
 
 
-def _declared(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  # noqa: ANN401 - any JSON value
+def _shareable_part(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  # noqa: ANN401 - any JSON value
     """Return the part of the JSON ``value`` that may be shared; ``path`` is its dotted place, like ``plan.hosts``.
 
     Local keys are dropped. Shared keys and ``more_keys`` are kept. Any other key gets the value NOT_SHARED, so that
     another machine refuses a plan that depends on the key.
     """
     if isinstance(value, list):
-        return [_declared(item, path) for item in value]
-    if isinstance(value, dict) and path in SHARED_MAPPINGS:
-        return {name: _declared(item, f"{path}.*") for name, item in value.items()}
+        return [_shareable_part(item, path) for item in value]
     if not isinstance(value, dict):
         return value
+    has_arbitrary_keys = path in SHARED_MAPPINGS
+    if has_arbitrary_keys:
+        return {name: _shareable_part(item, f"{path}.*") for name, item in value.items()}
     shared_keys = {*SHARED_KEYS.get(path, ()), *more_keys}
     result = {}
     for key, item in value.items():
@@ -93,18 +98,18 @@ def _declared(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  #
             continue
         # An empty value reveals nothing.
         if key in shared_keys or not item:
-            result[key] = _declared(item, f"{path}.{key}")
+            result[key] = _shareable_part(item, f"{path}.{key}")
         else:
             result[key] = NOT_SHARED
     return result
 
 
-def _printable(value: Any) -> Any:  # noqa: ANN401 - any JSON value
+def _strip_control_characters(value: Any) -> Any:  # noqa: ANN401 - any JSON value
     """Return ``value`` without the characters that control a terminal."""
     if isinstance(value, dict):
-        return {_printable(key): _printable(item) for key, item in value.items()}
+        return {_strip_control_characters(key): _strip_control_characters(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [_printable(item) for item in value]
+        return [_strip_control_characters(item) for item in value]
     return _CONTROL.sub("", value) if isinstance(value, str) else value
 
 

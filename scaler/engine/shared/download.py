@@ -15,6 +15,7 @@ from scaler.gateways.local.files import write_atomically
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
+    from datetime import datetime
 
     from scaler.engine.history import Run
     from scaler.gateways.clock import Clock
@@ -69,68 +70,80 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
 
 
 def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, StoredJournal], newest: int) -> None:
-    """Make this machine's copies of journals, and their index, match the journals ``stored`` in the cluster."""
+    """Make this machine's copies of journals, and their index, match the journals ``stored`` in the cluster.
+
+    ``newest`` is the number of recent runs to copy besides the unfinished ones.
+    """
     old_entries = index.read(cluster)
     own_runs = run_names(cluster)
-    copied = {path.stem for path in copies_dir(cluster).glob("*.jsonl")}
+    copied_runs = {path.stem for path in copies_dir(cluster).glob("*.jsonl")}
     # The Lease is read before the journals: a run that has released it has stored its end.
-    running_run = _read_running(kube, clock, stored, own_runs)
-    entries = _entries_without_secret(old_entries, stored, own_runs)
-    for name, journal in stored.items():
-        entries[name] = _current_entry(journal, old_entries.get(name), running=(name == running_run))
+    running_run = _read_lease_holder(kube, clock, stored, own_runs)
+    entries = _refresh_entries(old_entries, stored, own_runs, running_run)
 
-    has_only_own_runs = own_runs.issuperset(stored) and not copied
+    # The local journals are read only if there may be something to copy or to delete.
+    has_runs_of_other_machines = bool(copied_runs) or not own_runs.issuperset(stored)
     has_unfinished_runs = any(journal.needed for journal in stored.values())
     local_runs = []
-    if newest or has_unfinished_runs or not has_only_own_runs:
+    if newest or has_unfinished_runs or has_runs_of_other_machines:
         local_runs = history.runs(cluster)
 
-    for journal in list(_wanted(stored, local_runs, entries, newest)):
-        if journal.run not in copied or entries[journal.run].version != journal.version:
+    for journal in list(_journals_to_copy(stored, local_runs, entries, newest)):
+        has_current_copy = journal.run in copied_runs and entries[journal.run].version == journal.version
+        if not has_current_copy:
             entries[journal.run] = _copy(kube, cluster, journal, entries[journal.run])
-    for name in _obsolete(copied - stored.keys(), local_runs):
-        (copies_dir(cluster) / f"{name}.jsonl").unlink(missing_ok=True)
-        copied.discard(name)
 
-    # A copy that outlives its Secret keeps its entry.
-    for name in copied - entries.keys():
-        if name in old_entries:
+    deleted_from_cluster = copied_runs - stored.keys()
+    obsolete_copies = _obsolete_copies(deleted_from_cluster, local_runs)
+    for name in obsolete_copies:
+        (copies_dir(cluster) / f"{name}.jsonl").unlink(missing_ok=True)
+    # The other copies stay, and keep their entry in the index.
+    for name in deleted_from_cluster - obsolete_copies:
+        if name in old_entries and name not in entries:
             entries[name] = old_entries[name].model_copy(update={"running": False})
+
     if entries != old_entries:
         make_writable_dir(copies_dir(cluster).parent)
         index.write(cluster, entries)
 
 
-def _read_running(kube: Kube, clock: Clock, stored: Mapping[str, StoredJournal], own_runs: set[str]) -> str:
+def _read_lease_holder(kube: Kube, clock: Clock, stored: Mapping[str, StoredJournal], own_runs: set[str]) -> str:
     """Return the run that holds the Lease; empty if none does, or if all runs of other machines have ended."""
-    if all(journal.summary.ended for name, journal in stored.items() if name not in own_runs):
+    journals_of_other_machines = [journal for name, journal in stored.items() if name not in own_runs]
+    if all(journal.summary.ended for journal in journals_of_other_machines):
         return ""
-    held = lease.inspect(kube)
-    if held and held.ends_in(clock.now()) > 0:
-        return held.holder.run
-    return ""
+    held_lease = lease.inspect(kube)
+    if held_lease is None:
+        return ""
+    seconds_until_expiry = held_lease.ends_in(clock.now())
+    return held_lease.holder.run if seconds_until_expiry > 0 else ""
 
 
-def _entries_without_secret(
-    old_entries: Mapping[str, IndexEntry], stored: Mapping[str, StoredJournal], own_runs: set[str]
+def _refresh_entries(
+    old_entries: Mapping[str, IndexEntry], stored: Mapping[str, StoredJournal], own_runs: set[str], running_run: str
 ) -> dict[str, IndexEntry]:
-    """Return the index entries of this machine's runs whose journal is not ``stored`` in the cluster."""
+    """Return up-to-date index entries for this machine's own runs, and for the journals ``stored`` in the cluster."""
     entries = {}
     for name, entry in old_entries.items():
-        if name in own_runs and name not in stored:
-            # A run is settled (known to be finished) once a later run has deleted its Secret.
-            settled = entry.settled or _was_deleted(entry, stored)
-            entries[name] = entry.model_copy(update={"running": False, "settled": settled})
+        is_only_on_this_machine = name in own_runs and name not in stored
+        if is_only_on_this_machine:
+            # Only the journals of finished runs are deleted from the cluster.
+            counts_as_finished = entry.settled or _was_deleted(entry, stored)
+            entries[name] = entry.model_copy(update={"running": False, "settled": counts_as_finished})
+    for name, journal in stored.items():
+        entries[name] = _current_entry(journal, old_entries.get(name), running=(name == running_run))
     return entries
 
 
 def _current_entry(journal: StoredJournal, old_entry: IndexEntry | None, *, running: bool) -> IndexEntry:
     """Return the index entry of a ``journal`` that the cluster has."""
-    order = journal.summary.order
-    entry = old_entry or IndexEntry(order=order)
+    sort_time = journal.summary.order
+    entry = old_entry or IndexEntry(order=sort_time)
     # An invalid journal counts as finished if the cluster no longer marks it as needed.
-    settled = bool(entry.problem) and not journal.needed
-    return entry.model_copy(update={"order": order, "running": running, "unsent": False, "settled": settled})
+    is_invalid = bool(entry.problem)
+    counts_as_finished = is_invalid and not journal.needed
+    changes = {"order": sort_time, "running": running, "unsent": False, "settled": counts_as_finished}
+    return entry.model_copy(update=changes)
 
 
 def _was_deleted(entry: IndexEntry, stored: Mapping[str, StoredJournal]) -> bool:
@@ -141,29 +154,34 @@ def _was_deleted(entry: IndexEntry, stored: Mapping[str, StoredJournal]) -> bool
     return len(later_journals) >= KEPT
 
 
-def _wanted(
+def _journals_to_copy(
     stored: Mapping[str, StoredJournal], local: Sequence[Run], entries: Mapping[str, IndexEntry], newest: int
 ) -> Iterator[StoredJournal]:
     """Yield the ``stored`` journals of which this machine needs a current copy, newest first.
 
-    A run that is known locally is wanted if its journal is a copy or lacks events. An unknown run is wanted if it is
-    among the ``newest`` most recent runs and was not pruned here, or if it is not older than the first unfinished run.
+    ``local`` are the runs that this machine knows, and ``newest`` is the number of recent runs that were requested.
     """
     local_runs = {run.name: run for run in local}
-    unfinished_times = [journal.summary.order for journal in stored.values() if journal.needed]
-    unfinished_times += [run.sort_time for run in history.unfinished(local)]
-    first_unfinished = min(unfinished_times, default=None)
+    unfinished_since = _oldest_unfinished_time(stored, local)
     newest_first = reversed(list(stored.values()))
     for position, journal in enumerate(newest_first):
-        if run := local_runs.get(journal.run):
-            if run.is_copy or _is_behind(run, journal):
-                yield journal
-            continue
-        is_requested = position < newest and not entries[journal.run].pruned
-        # Whether a run is unfinished depends on all later ones.
-        is_needed = first_unfinished is not None and journal.summary.order >= first_unfinished
-        if is_requested or is_needed:
+        if local_run := local_runs.get(journal.run):
+            needs_copy = local_run.is_copy or _is_behind(local_run, journal)
+        else:
+            is_requested = position < newest and not entries[journal.run].pruned
+            # All runs from the oldest unfinished one onwards are copied: a later run may have finished its work.
+            sort_time = journal.summary.order
+            may_affect_unfinished_run = unfinished_since is not None and sort_time >= unfinished_since
+            needs_copy = is_requested or may_affect_unfinished_run
+        if needs_copy:
             yield journal
+
+
+def _oldest_unfinished_time(stored: Mapping[str, StoredJournal], local_runs: Sequence[Run]) -> datetime | None:
+    """Return the sort time of the oldest run that the cluster marks as needed, or that is unfinished here."""
+    sort_times = [journal.summary.order for journal in stored.values() if journal.needed]
+    sort_times += [run.sort_time for run in history.unfinished(local_runs)]
+    return min(sort_times, default=None)
 
 
 def _is_behind(run: Run, stored: StoredJournal) -> bool:
@@ -193,7 +211,7 @@ def _copy(kube: Kube, cluster: str, stored: StoredJournal, entry: IndexEntry) ->
     return IndexEntry(order=entry.order, version=version, problem=problem, running=entry.running, settled=settled)
 
 
-def _obsolete(deleted: set[str], local: Sequence[Run]) -> set[str]:
+def _obsolete_copies(deleted: set[str], local: Sequence[Run]) -> set[str]:
     """Return the names of the runs whose local copy can be removed.
 
     ``deleted`` names the copies whose Secret is gone from the cluster. A copy stays if it is linked to a run of this
@@ -202,7 +220,8 @@ def _obsolete(deleted: set[str], local: Sequence[Run]) -> set[str]:
     if not deleted:
         return set()
     own_runs = {run.name for run in local if not run.is_copy}
-    kept = prune.related_to(own_runs, local)
-    # An unfinished copy never stays: only an etcd restore deletes its Secret, and the run has ended since.
-    kept -= {run.name for run in history.unfinished(local) if run.is_copy}
-    return deleted - kept
+    linked_runs = prune.related_to(own_runs, local)
+    # The cluster loses the journal of an unfinished run only in an etcd restore, so such a copy is outdated.
+    outdated_copies = {run.name for run in history.unfinished(local) if run.is_copy}
+    runs_to_keep = linked_runs - outdated_copies
+    return deleted - runs_to_keep

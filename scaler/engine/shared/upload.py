@@ -36,19 +36,19 @@ if TYPE_CHECKING:
 
 _REQUEST_SECONDS = 3
 # After a failure, only the events before a change are worth the timeout of a request for this long.
-_PAUSE_SECONDS = 30
-_LAST_ATTEMPTS = 3
+_PAUSE_AFTER_FAILURE_SECONDS = 30
+_FINAL_UPLOAD_ATTEMPTS = 3
 # etcd keeps each version of a Secret for minutes, and a rollback of many hosts has thousands of quick steps.
-_LARGE_BYTES = 1 << 18
-_LARGE_SECONDS = 5
+_LARGE_JOURNAL_BYTES = 1 << 18
+_LARGE_ROLLBACK_PAUSE_SECONDS = 5
 # All annotations of an object may have 256 kB.
 _MAX_NAMED_HOSTS = 500
 # The other events are followed by one of these at once.
-_KINDS_TO_UPLOAD = {"run-started", "step-intent", "step-fact", "undo-intent"}
+_URGENT_EVENT_KINDS = {"run-started", "step-intent", "step-fact", "undo-intent"}
 _REFUSALS = (ForbiddenError, InvalidError)
 
 
-class _SharedForm:
+class _RedactedJournal:
     """Collect the events of a journal as they are stored in the cluster."""
 
     def __init__(self) -> None:
@@ -62,11 +62,14 @@ class _SharedForm:
             self.content += self._filter.line(event)
             self.events.append(event)
 
-    def write(self, kube: Kube, order: datetime, version: str, *, needed: bool) -> StoredJournal:
-        """Store the journal and its summary in the cluster, in place of the Secret with the resource ``version``."""
+    def write(self, kube: Kube, sort_time: datetime, version: str, *, needed: bool) -> StoredJournal:
+        """Store the journal and its summary in the cluster, in place of the Secret with the resource ``version``.
+
+        ``needed`` marks the journal as one that must stay in the cluster.
+        """
         changes = list(self._inventory_changes())
         summary = JournalSummary(
-            order=order,
+            order=sort_time,
             events=len(self.events),
             ended=self.events[-1].kind == "run-ended",
             inventory=tuple(change for change in changes if change.group != "loadbalancers"),
@@ -90,8 +93,11 @@ class _SharedForm:
         move = summarize_move(plan)
         if move is None:
             return None
-        done = {event.step for event in self.events if event.kind == "step-done"}
-        return move if done and plan["steps"][-1]["step"] in done else None
+        done_steps = {event.step for event in self.events if event.kind == "step-done"}
+        if not done_steps:
+            return None
+        last_step = plan["steps"][-1]["step"]
+        return move if last_step in done_steps else None
 
     def _inventory_changes(self) -> Iterator[InventoryChange]:
         """Yield the removals and additions of hosts that the run has written into its inventory so far."""
@@ -125,11 +131,12 @@ class Uploader:
         self._kube = context.kube.within(_REQUEST_SECONDS)
         self._clock = context.clock
         self._cluster_journals = dict(shared.stored) if shared else {}
-        self._shared_form = _SharedForm()
+        self._redacted_journal = _RedactedJournal()
         self._secret_version = ""
         self._sort_time = context.clock.now()
         self._upload_error: ScalerError | None = None
         self._last_attempt_at = -math.inf
+        # The time spent on requests for journals, beginning with the initial download.
         self.seconds = shared.seconds if shared else 0.0
         self._has_api = not context.plan.creates_cluster
 
@@ -146,12 +153,14 @@ class Uploader:
     def on_event(self, event: Event) -> None:
         """Upload the journal if that is allowed and due at ``event``, and add the time taken to ``seconds``."""
         is_forbidden = self._initial_download is not None and self._initial_download.forbidden
-        if not is_forbidden and self._journal.recorded:
+        journal_has_events = bool(self._journal.recorded)
+        if journal_has_events and not is_forbidden:
             began = self._clock.monotonic()
             self._share(event)
             self.seconds += self._clock.monotonic() - began
-        if event.kind == "step-fact" and "intent" in event.data:
-            # The step is about to act. Check the Lease, which may have expired while the step waited.
+        step_is_about_to_act = event.kind == "step-fact" and "intent" in event.data
+        if step_is_about_to_act:
+            # Check the Lease, which may have expired while the step waited.
             self._context.fence()
 
     def _share(self, event: Event) -> None:
@@ -161,6 +170,7 @@ class Uploader:
         elif event.kind == "run-ended":
             self._end(event)
         elif event.kind == "step-done" and has_tag(event.step, "awaits-first-api"):
+            # The first API server of a new cluster now answers, so uploads can begin.
             self._has_api = True
         elif self._is_due(event):
             uploaded = self._upload()
@@ -170,12 +180,16 @@ class Uploader:
 
     def _is_due(self, event: Event) -> bool:
         """Return whether to upload at ``event``; uploads are rarer after a failure, and in a large rollback."""
-        waited = self._clock.monotonic() - self._last_attempt_at
-        if self._upload_error and (self._context.plan.without_api or event.kind not in _KINDS_TO_UPLOAD):
-            return waited >= scaled(_PAUSE_SECONDS)
-        if event.kind == "undo-intent" and len(self._shared_form.content) > _LARGE_BYTES:
-            return waited >= _LARGE_SECONDS
-        return event.kind in _KINDS_TO_UPLOAD
+        seconds_since_attempt = self._clock.monotonic() - self._last_attempt_at
+        is_urgent = event.kind in _URGENT_EVENT_KINDS
+        if self._upload_error:
+            api_may_be_down = self._context.plan.without_api
+            if api_may_be_down or not is_urgent:
+                return seconds_since_attempt >= scaled(_PAUSE_AFTER_FAILURE_SECONDS)
+        is_large_rollback = event.kind == "undo-intent" and len(self._redacted_journal.content) > _LARGE_JOURNAL_BYTES
+        if is_large_rollback:
+            return seconds_since_attempt >= _LARGE_ROLLBACK_PAUSE_SECONDS
+        return is_urgent
 
     def _upload(self, *, needed: bool = True, attempts: int = 1) -> bool:
         """Store the journal as it is now, and return whether that succeeded.
@@ -184,10 +198,10 @@ class Uploader:
         """
         if not self._has_api or isinstance(self._upload_error, _REFUSALS):
             return False
-        self._shared_form.update(self._journal.recorded)
+        self._redacted_journal.update(self._journal.recorded)
 
         def write() -> StoredJournal:
-            return self._shared_form.write(self._kube, self._sort_time, self._secret_version, needed=needed)
+            return self._redacted_journal.write(self._kube, self._sort_time, self._secret_version, needed=needed)
 
         try:
             stored = retry(self._clock, write, when=lambda e: not isinstance(e, _REFUSALS), attempts=attempts)
@@ -201,14 +215,14 @@ class Uploader:
         return self._upload_error is None
 
     def _start(self, start_event: Event) -> None:
-        """Place this run after all known runs, upload its ``start_event``, and record both in the local index."""
+        """Choose the run's sort time, upload its journal and missing earlier ones, and add it to the local index."""
         entries = index.read(self._cluster)
-        orders = [journal.summary.order for journal in self._cluster_journals.values()]
-        orders += [entry.order for entry in entries.values()]
+        known_sort_times = [journal.summary.order for journal in self._cluster_journals.values()]
+        known_sort_times += [entry.order for entry in entries.values()]
         # This run holds the Lease, so it must sort after all known runs, even if the clocks disagree.
         self._sort_time = start_event.at
-        if orders:
-            self._sort_time = max(start_event.at, max(orders) + timedelta(microseconds=1))
+        if known_sort_times:
+            self._sort_time = max(start_event.at, max(known_sort_times) + timedelta(microseconds=1))
         uploaded = self._upload()
         if uploaded:
             with suppress(ScalerError):
@@ -226,8 +240,9 @@ class Uploader:
             return
         needed = {name for name, journal in self._initial_download.stored.items() if journal.needed}
         needed |= _continued_runs(start_event)
-        newest = sorted(entries)[-KEPT:]
-        unsent = {name for name in newest if entries[name].unsent}
+        # The name of a run begins with its time.
+        recent_runs = sorted(entries)[-KEPT:]
+        unsent = {name for name in recent_runs if entries[name].unsent}
         if not needed and not unsent:
             return
         local_runs = history.runs(self._cluster)
@@ -243,25 +258,35 @@ class Uploader:
         stored = self._cluster_journals.get(run.name)
         if stored and stored.summary.events >= run.count:
             return
-        form = _SharedForm()
-        form.update(run.events)
+        redacted_journal = _RedactedJournal()
+        redacted_journal.update(run.events)
         version = stored.version if stored else ""
-        self._cluster_journals[run.name] = form.write(self._kube, run.sort_time, version, needed=True)
+        self._cluster_journals[run.name] = redacted_journal.write(self._kube, run.sort_time, version, needed=True)
 
     def _end(self, end_event: Event) -> None:
         """Upload the journal with its ``end_event``, then delete the old journals that no run needs."""
         needed_runs = self._still_needed(end_event)
-        succeeded = end_event.data.get("status") == "done"
-        # Without knowledge of all runs, only a run that succeeded counts as finished.
-        finished = succeeded if needed_runs is None else end_event.run not in needed_runs
-        attempts = 1 if self._context.plan.without_api else _LAST_ATTEMPTS
+        if needed_runs is None:
+            # Some runs may be unknown here, so this journal stays needed unless the run succeeded.
+            succeeded = end_event.data.get("status") == "done"
+            is_needed = not succeeded
+        else:
+            is_needed = end_event.run in needed_runs
+        api_may_be_down = self._context.plan.without_api
+        attempts = 1 if api_may_be_down else _FINAL_UPLOAD_ATTEMPTS
         with suppress(ScalerError):
-            if self._upload(needed=not finished, attempts=attempts):
-                if needed_runs is not None:
-                    self._delete_old(needed_runs)
-            elif self._secret_version and finished and isinstance(self._upload_error, _REFUSALS):
-                # The API refuses the update. Delete the earlier upload, which shows this run as unfinished.
-                journals.delete(self._kube, end_event.run)
+            uploaded = self._upload(needed=is_needed, attempts=attempts)
+            if uploaded and needed_runs is not None:
+                self._delete_old(needed_runs)
+            if not uploaded and not is_needed:
+                self._delete_outdated_upload(end_event.run)
+
+    def _delete_outdated_upload(self, run: str) -> None:
+        """Delete the earlier upload of ``run`` if the API refuses to update it: it shows the run as unfinished."""
+        was_uploaded_before = bool(self._secret_version)
+        update_was_refused = isinstance(self._upload_error, _REFUSALS)
+        if was_uploaded_before and update_was_refused:
+            journals.delete(self._kube, run)
 
     def _still_needed(self, end_event: Event) -> set[str] | None:
         """Return the names of the runs whose journals must stay: unfinished runs, and the runs that they depend on.
@@ -281,37 +306,33 @@ class Uploader:
         except ScalerError:
             return None
         all_runs = history.runs(self._cluster)
-        runs_after_end = _as_ended(all_runs, end_event.run)
-        return prune.needed(runs_after_end)
+        for run in all_runs:
+            if run.name == end_event.run:
+                # This run has ended, although its journal is still open.
+                run.running = False
+        return prune.needed(all_runs)
 
-    def _delete_old(self, needed: set[str]) -> None:
-        """Delete the cluster's journals that are no longer needed; the newest KEPT are only marked as unneeded.
-
-        ``needed`` names the runs that are needed now, while ``journal.needed`` is the mark stored in the cluster.
-        """
-        ordered = sorted(self._cluster_journals.values(), key=lambda journal: (journal.summary.order, journal.run))
-        for place, journal in enumerate(ordered):
-            if journal.needed and journal.run in needed:
+    def _delete_old(self, needed_runs: set[str]) -> None:
+        """Delete the cluster's journals that are no longer needed; recent ones are only marked as unneeded."""
+        oldest_first = sorted(self._cluster_journals.values(), key=lambda journal: (journal.summary.order, journal.run))
+        old_count = len(oldest_first) - KEPT
+        for position, journal in enumerate(oldest_first):
+            was_needed = journal.needed
+            is_still_needed = was_needed and journal.run in needed_runs
+            if is_still_needed:
                 continue
-            is_old = place < len(ordered) - KEPT
-            if is_old:
+            if position < old_count:
                 journals.delete(self._kube, journal.run)
-            elif journal.needed:
+            elif was_needed:
                 journals.mark_unneeded(self._kube, journal.run)
 
 
 def _continued_runs(start_event: Event) -> set[str]:
     """Return the names of the runs that a run resumes, rolls back or continues, from its ``start_event``."""
-    names = {start_event.data.get("resumes", ""), start_event.data.get("rolls_back", "")} - {""}
-    if start_event.continues:
-        for earlier_runs in start_event.continues.values():
+    plan = start_event.data
+    names = {plan.get("resumes", ""), plan.get("rolls_back", "")}
+    names.discard("")
+    if earlier_runs_by_host := start_event.continues:
+        for earlier_runs in earlier_runs_by_host.values():
             names.update(earlier_runs)
     return names
-
-
-def _as_ended(all_runs: list[Run], name: str) -> list[Run]:
-    """Return ``all_runs`` as they are once the process of the run ``name`` has closed its journal."""
-    for run in all_runs:
-        if run.name == name:
-            run.running = False
-    return all_runs

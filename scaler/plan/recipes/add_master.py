@@ -62,44 +62,38 @@ class _Targets(NamedTuple):
 
 
 def _runbook(
-    targets: _Targets, build: MasterBuild, rejoins: Mapping[str, Rejoin], *, own_etcd: bool, network: bool
+    targets: _Targets, build: MasterBuild, rejoins: Mapping[str, Rejoin], *, own_etcd: bool, with_cni_step: bool
 ) -> tuple[StepSpec, ...]:
     """Return the steps that add masters; with ``own_etcd``, each master also gets an etcd member.
 
     ``targets.masters`` are all hosts to add; ``targets.new`` omits those that an earlier run has already promoted.
-    ``network`` adds the step of the CNI to the join of the nodes.
     """
     # The installer decides whether a master joins as a node before its etcd member, or after its control plane.
-    early_join = _node_steps(targets, build.early_node, rejoins, network=network)
-    late_join = _node_steps(targets, build.late_node, rejoins, network=network)
+    node_join_before_etcd = _node_steps(targets, build.early_node, rejoins, with_cni_step=with_cni_step)
+    node_join_after_control_plane = _node_steps(targets, build.late_node, rejoins, with_cni_step=with_cni_step)
     # A join or a drain takes long, so etcd's snapshot is taken after it, with a second check of etcd.
-    late_snapshot = bool(early_join or targets.former_workers)
+    postpones_snapshot = bool(node_join_before_etcd or targets.former_workers)
     steps: list[StepSpec] = []
 
     # 1. Install and test the hosts, while all of them can still be rolled back.
     steps += together(targets.new, "etcd_steady")
-    if own_etcd and not late_snapshot:
+    if own_etcd and not postpones_snapshot:
         steps += together(targets.new, "etcd_snapshot")
-    steps += together(targets.new, "master_staged", "balancers_rehearsed")
-    steps += together(targets.former_workers, "nodes_cordoned")
-    for name in targets.former_workers:
-        steps += together([name], "nodes_drained")
-    steps += together(targets.with_local_balancer, "local_balancer_stopped")
-    steps += together(targets.new, "apiserver_rehearsed")
+    steps += _install_and_test_steps(targets)
     # The node stays cordoned until its member votes.
-    steps += [spec for spec in early_join if not spec.has("uncordons-new-node")]
+    steps += [spec for spec in node_join_before_etcd if not spec.has("uncordons-new-node")]
 
     # 2. Join etcd. Nothing is rolled back on a host after its promotion.
     if own_etcd:
-        if late_snapshot:
+        if postpones_snapshot:
             steps += together(targets.new, "etcd_steady", "etcd_snapshot")
         steps += member_by_member(targets.new, *JOIN_ETCD)
 
     # 3. Put the masters into service.
     steps += together(targets.masters, *build.before_start)
-    steps += [spec for spec in early_join if spec.has("uncordons-new-node")]
+    steps += [spec for spec in node_join_before_etcd if spec.has("uncordons-new-node")]
     steps += together(targets.masters, "control_plane_started", "balancers_updated")
-    steps += late_join
+    steps += node_join_after_control_plane
 
     # 4. The other API servers restart last: after that, their controller managers allocate no pod CIDR for 30 s.
     steps += together(targets.masters, "etcd_lists_rolled", "sets_equal")
@@ -108,17 +102,29 @@ def _runbook(
     return tuple(steps)
 
 
+def _install_and_test_steps(targets: _Targets) -> list[StepSpec]:
+    """Return the steps that install the masters' files, drain former workers, and test-start the API servers."""
+    steps = list(together(targets.new, "master_staged", "balancers_rehearsed"))
+    steps += together(targets.former_workers, "nodes_cordoned")
+    for name in targets.former_workers:
+        steps += together([name], "nodes_drained")
+    steps += together(targets.with_local_balancer, "local_balancer_stopped")
+    steps += together(targets.new, "apiserver_rehearsed")
+    return steps
+
+
 def _node_steps(
-    targets: _Targets, build: NodeBuild | None, rejoins: Mapping[str, Rejoin], *, network: bool
+    targets: _Targets, build: NodeBuild | None, rejoins: Mapping[str, Rejoin], *, with_cni_step: bool
 ) -> tuple[StepSpec, ...]:
     """Return the steps by which the new masters join as nodes; no steps if ``build`` is None.
 
-    ``rejoins`` are the hosts that still have a node installed, and ``network`` adds the step of the CNI.
+    ``rejoins`` are the hosts that still have a node installed. All new masters are verified, also those that
+    have joined already.
     """
     if build is None:
         return ()
     return add_node.join_steps(
-        targets.joining_as_nodes, build, rejoins=rejoins, network=network, verified=targets.masters
+        targets.joining_as_nodes, build, rejoins=rejoins, network=with_cni_step, verified=targets.masters
     )
 
 
@@ -131,7 +137,7 @@ class MasterState(Enum):
 
 
 def master_state(host: Host, cluster: Cluster, voters: Collection[str], backends: Collection[str]) -> MasterState:
-    """Return the state of ``host``.
+    """Return whether ``host`` is a master in the inventory (PRESENT), only works as one (SERVING), or is NEW.
 
     ``voters`` and ``backends`` are host names, as reported by etcd and the load balancers. Raises PreflightError if
     the host is already a backend of a load balancer, but was not tested yet.
@@ -180,7 +186,7 @@ def plan(  # noqa: PLR0913 - all but four are named
 
     ``voters`` are the names of etcd's voting members. ``existing`` has the settings that new nodes take from the
     existing nodes, ``build`` says how a master is installed, and ``rejoins`` are the hosts that still have a node
-    installed.
+    installed. ``addresses`` are the IP addresses to which the name of the API endpoint resolves.
     """
     hosts_to_add = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
     present = [host.name for host in hosts if host_states[host.name] is MasterState.PRESENT]
@@ -193,7 +199,10 @@ def plan(  # noqa: PLR0913 - all but four are named
             endpoint_warnings = _vip_warnings(cluster, hosts_to_add)
         risks += endpoint_warnings
     targets = _find_targets(cluster, state, hosts_to_add, host_states, rejoins)
-    steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, network=existing.needs_join_step)
+    steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, with_cni_step=existing.needs_join_step)
+    reference_master = build.source
+    reference_node = build.node_source
+    untouched_hosts_text = build.untouched or _describe_untouched(cluster, targets)
     return Plan(
         change="add-master",
         cluster=cluster.name,
@@ -201,13 +210,13 @@ def plan(  # noqa: PLR0913 - all but four are named
         steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(present),
         warnings=(*warnings, *risks),
-        untouched=build.untouched or _describe_untouched(cluster, targets),
+        untouched=untouched_hosts_text,
         on_failure="undo",
         allow_even=allow_even,
         adds_to="masters",
         inherited_variables=existing.inherited_variables,
-        from_master=build.source,
-        from_model=build.node_source,
+        from_master=reference_master,
+        from_model=reference_node,
         entries=build.entries,
         rejoins=dict(rejoins),
     )
@@ -220,7 +229,10 @@ def _find_targets(
     host_states: Mapping[str, MasterState],
     rejoins: Mapping[str, Rejoin],
 ) -> _Targets:
-    """Decide which parts of the runbook each of the future masters ``hosts`` needs."""
+    """Decide which parts of the runbook each of the future masters ``hosts`` needs.
+
+    ``rejoins`` are the hosts that still have a node installed, and join again as masters.
+    """
     names = [host.name for host in hosts]
     joining_as_nodes = []
     former_workers = []
