@@ -20,7 +20,8 @@ _SECONDS = 5
 
 def named_members(cluster: Cluster) -> list[Host]:
     """Return the masters and workers for which the inventory has no IP address."""
-    return [host for host in (*cluster.masters, *cluster.workers) if host.by_dns or host.unresolved]
+    nodes = (*cluster.masters, *cluster.workers)
+    return [host for host in nodes if host.by_dns or host.unresolved]
 
 
 def from_nodes(cluster: Cluster, kube: Kube) -> Cluster:
@@ -73,4 +74,5 @@ def must_be_known(hosts: Iterable[Host]) -> None:
         if host.unresolved
     }
     if messages:
-        raise InputError(by_host(messages.items()), hint="set node_ip for it in the inventory, or correct DNS")
+        combined_message = by_host(messages.items())
+        raise InputError(combined_message, hint="set node_ip for it in the inventory, or correct DNS")

@@ -81,7 +81,8 @@ class ChangeReport(Protocol):
 class Proposal(NamedTuple):
     """A checked plan, and the function that runs it, if there is anything to run or to record.
 
-    ``actions`` counts in the digest of a plan that has no steps of its own, like a rollback; ``show`` prints that plan.
+    ``actions`` counts in the digest of a plan that has no steps of its own, like a rollback.
+    ``show`` prints such a plan, in place of the default view.
     ``update`` is the plan's effect on the installer that built the cluster.
     """
 
@@ -116,11 +117,11 @@ class Change:
     def on_hosts(
         self,
         cluster: str,
-        doing: str,
+        command: str,
         act: Callable[[sessions.Session], T],
         check: Callable[[Cluster], None] | None = None,
     ) -> T:
-        """Lock a self-managed cluster and call ``act``; ``doing`` is the command that others see in the lock.
+        """Lock a self-managed cluster and call ``act``; other users see ``command`` in the lock.
 
         ``check`` can refuse the inventory before anything is contacted.
         """
@@ -130,61 +131,61 @@ class Change:
                 check(inventory)
             return ()
 
-        return self.on_chosen_hosts(cluster, doing, choose_no_hosts, lambda session, _: act(session))
+        return self.on_chosen_hosts(cluster, command, choose_no_hosts, lambda session, _: act(session))
 
     def on_chosen_hosts(
         self,
         cluster: str,
-        doing: str,
+        command: str,
         choose: Callable[[Cluster], Sequence[Host]],
         act: Callable[[sessions.Session, Sequence[Host]], T],
     ) -> T:
         """Read the inventory, ``choose`` hosts from it, lock the cluster, and call ``act`` with the hosts.
 
-        ``choose`` can refuse before anything is contacted. ``doing`` is the command that others see in the lock.
+        ``choose`` can refuse before anything is contacted. Other users see ``command`` in the lock.
         """
 
         def attempt() -> T:
             self.report.say(f"reading the inventory of {cluster}")
             inventory = sessions.read_cluster(cluster)
             hosts = choose(inventory)
-            with self._open_self_managed(inventory, doing) as session:
+            with self._open_self_managed(inventory, command) as session:
                 self._warn_of_unfinished(inventory.name)
                 self._warn_of_other_machines(session)
                 return act(session, hosts)
 
         return self._repeat_if_stale(attempt)
 
-    def on_new_cluster(self, cluster: Cluster, doing: str, act: Callable[[sessions.Session], T]) -> T:
+    def on_new_cluster(self, cluster: Cluster, command: str, act: Callable[[sessions.Session], T]) -> T:
         """Lock a cluster that has no API yet, and call ``act``."""
-        with self._lock_and_connect(cluster, doing, sessions.opened) as session:
+        with self._lock_and_connect(cluster, command, sessions.opened) as session:
             session.require_known_hosts()
             self._warn_of_unfinished(cluster.name)
             return act(session)
 
-    def in_cloud(self, cluster: CloudCluster, doing: str, act: Callable[[cloud_session.CloudSession], T]) -> T:
-        """Lock a managed cluster and call ``act``; ``doing`` is the command that others see in the lock."""
+    def in_cloud(self, cluster: CloudCluster, command: str, act: Callable[[cloud_session.CloudSession], T]) -> T:
+        """Lock a managed cluster and call ``act``; other users see ``command`` in the lock."""
 
         def attempt() -> T:
-            with self._open_managed(cluster, doing) as session:
+            with self._open_managed(cluster, command) as session:
                 self._warn_of_unfinished(cluster.name)
                 self._warn_of_other_machines(session)
                 return act(session)
 
         return self._repeat_if_stale(attempt)
 
-    def on_runs(self, cluster: str, doing: str, act: Callable[[Any, list[history.Run]], T]) -> T:
+    def on_runs(self, cluster: str, command: str, act: Callable[[Any, list[history.Run]], T]) -> T:
         """Lock a cluster of any kind, and call ``act`` with its session and the runs of all machines."""
 
         def attempt() -> T:
-            with self._open_any(sessions.read_any(cluster), doing) as session:
+            with self._open_any(sessions.read_any(cluster), command) as session:
                 self._warn_of_other_machines(session)
                 return act(session, read_runs(self.report, session))
 
         return self._repeat_if_stale(attempt)
 
     def in_rounds(
-        self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Plan]], Plan], options: object
+        self, cluster: str, command: str, next_plan: Callable[[sessions.Session, Sequence[Plan]], Plan], options: object
     ) -> tuple[list[Round], ScalerError | None]:
         """Perform plans until one is empty or fails; return the rounds, and the error that prevented a further one.
 
@@ -200,7 +201,7 @@ class Change:
                 raise StepError(f"{plan.hosts[-1].name}: the last run had no lasting effect", hint="scaler status")
             return plan, self.perform(session, plan)
 
-        rounds.append(self.on_hosts(cluster, doing, perform_next))
+        rounds.append(self.on_hosts(cluster, command, perform_next))
         try:
             while outcome := rounds[-1][1]:
                 plan = rounds[-1][0]
@@ -210,14 +211,18 @@ class Change:
                     and not next_spare.is_needed(rounds, self.report.warn)
                 ):
                     break
-                if not self._add_round(rounds, lambda: self.on_hosts(cluster, doing, perform_next)):
+                if not self._add_round(rounds, lambda: self.on_hosts(cluster, command, perform_next)):
                     break
         except ScalerError as e:
             return rounds, e
         return rounds, None
 
     def with_spares(
-        self, cluster: str, doing: str, next_plan: Callable[[sessions.Session, Sequence[Round]], Plan], options: object
+        self,
+        cluster: str,
+        command: str,
+        next_plan: Callable[[sessions.Session, Sequence[Round]], Plan],
+        options: object,
     ) -> tuple[list[Plan], Outcome | None]:
         """Perform one plan, and further ones for hosts that fail to join; return the plans, and all runs as one."""
         rounds: list[Round] = []
@@ -227,9 +232,9 @@ class Change:
             plan = next_plan(session, rounds)
             return plan, self.perform(session, plan)
 
-        rounds.append(self.on_hosts(cluster, doing, perform_next))
+        rounds.append(self.on_hosts(cluster, command, perform_next))
         while next_spare.is_needed(rounds, self.report.warn):
-            if not self._add_round(rounds, lambda: self.on_hosts(cluster, doing, perform_next)):
+            if not self._add_round(rounds, lambda: self.on_hosts(cluster, command, perform_next)):
                 break
         outcomes = [outcome for _, outcome in rounds if outcome]
         plans = [plan for plan, _ in rounds]
@@ -261,10 +266,11 @@ class Change:
         if self.first_plan:
             # This is a later round of the command, and the user has confirmed only the first plan.
             plan = _limit_to_confirmed_hosts(plan, self.first_plan)
+        # A job refuses a plan that exceeds its limits.
         self.must_allow(session, plan)
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
-        tracker, committer = self.check_inventory(session, plan)
-        installer_update = self._check_plan(session, plan, tracker)
+        installer_tracker, committer = self.check_inventory(session, plan)
+        installer_update = self._check_plan(session, plan, installer_tracker)
         if self.options.plan_only:
             admission_warning = pod_admission.predict(session, plan)
             if admission_warning:
@@ -273,18 +279,18 @@ class Change:
             proposal = Proposal(plan, run=None, needs_confirmation=False)
         else:
             proposal = Proposal(plan, run=partial(session.run, plan), update=installer_update)
-        return self.confirm_and_run(session, proposal, tracker, committer)
+        return self.confirm_and_run(session, proposal, installer_tracker, committer)
 
-    def _check_plan(self, session: Runner, plan: AnyPlan, tracker: Tracker | None) -> Update | None:
+    def _check_plan(self, session: Runner, plan: AnyPlan, installer_tracker: Tracker | None) -> Update | None:
         """Check that ``plan`` can run, and return the planned update of the installer's inventory, if any.
 
-        ``tracker`` maintains the inventory of the installer that built the cluster.
+        ``installer_tracker`` maintains the inventory of the installer that built the cluster.
         If the plan is not going to run, an InputError is only a warning.
         """
         try:
             session.check(plan)
-            if tracker and not plan.empty:
-                return tracker.planned()
+            if installer_tracker and not plan.empty:
+                return installer_tracker.planned()
         except InputError as e:
             will_run = not self.options.plan_only and not plan.empty
             if will_run:
@@ -294,15 +300,15 @@ class Change:
 
     def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
-        tracker, committer = self.check_inventory(session, plan)
+        installer_tracker, committer = self.check_inventory(session, plan)
         proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)
-        if tracker:
+        if installer_tracker:
             try:
-                proposal = proposal._replace(update=tracker.planned())
+                proposal = proposal._replace(update=installer_tracker.planned())
             except InputError as e:
                 # No reason to leave a change incomplete: the lines for the installer are printed at the end.
                 self.report.warn(e.message)
-        return self.confirm_and_run(session, proposal, tracker, committer)
+        return self.confirm_and_run(session, proposal, installer_tracker, committer)
 
     def check_inventory(self, session: Runner, plan: AnyPlan) -> tuple[Tracker | None, Committer | None]:
         """Refuse an inventory that is out of date or cannot be committed; return the observers that record the run.
@@ -311,7 +317,7 @@ class Change:
         """
         same_cluster.must_match(session.cluster, plan)
         if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
-            # scaler does not change the inventory of a managed cluster.
+            # Other classes belong to a managed cluster, whose inventory scaler does not change.
             return None, None
         checkout.must_be_current(session, plan)
         committer = None
@@ -319,9 +325,9 @@ class Change:
             committer = Committer(session.cluster, plan)
             for warning in committer.warnings():
                 self.report.warn(warning)
-        tool = installer.tool_of(session.cluster)
-        tracker = Tracker(session, plan, tool) if tool else None
-        return tracker, committer
+        original_installer = installer.tool_of(session.cluster)
+        installer_tracker = Tracker(session, plan, original_installer) if original_installer else None
+        return installer_tracker, committer
 
     def check_digest(self, session: Runner, proposal: Proposal) -> None:
         """Put the digest of the command's first plan into the report, if --plan or --expect was given.
@@ -330,16 +336,18 @@ class Change:
         """
         expected = self.options.expect
         is_later_plan = self.first_plan is not None
-        if is_later_plan or not (self.options.plan_only or expected):
+        needs_digest = self.options.plan_only or bool(expected)
+        if is_later_plan or not needs_digest:
             return
         digest = self._digest_of(session, proposal)
-        if expected and digest != expected:
+        is_expected = digest == expected
+        if expected and not is_expected:
             self.report.digest = PlanDigest(digest, is_expected=False, is_for_review=True)
             self.report.unexpected_plan = proposal.plan
             self.report.confirmed_plan = None
             self.show(session, proposal)
             raise _plan_changed_error(session.name, proposal, digest, expected)
-        self.report.digest = PlanDigest(digest, is_expected=digest == expected, is_for_review=self.options.plan_only)
+        self.report.digest = PlanDigest(digest, is_expected=is_expected, is_for_review=self.options.plan_only)
 
     def _digest_of(self, session: Runner, proposal: Proposal) -> str:
         """Return the digest of the proposed plan; it also covers the identities of its hosts and scaler's version."""
@@ -351,11 +359,15 @@ class Change:
         return digest_of(session.cluster, plan, facts)
 
     def confirm_and_run(
-        self, session: Runner, proposal: Proposal, tracker: Tracker | None = None, committer: Committer | None = None
+        self,
+        session: Runner,
+        proposal: Proposal,
+        installer_tracker: Tracker | None = None,
+        committer: Committer | None = None,
     ) -> Outcome | None:
         """Show, confirm and run ``proposal``; return None if nothing was run.
 
-        Even if the run fails, ``tracker`` updates the inventory of the installer that built the cluster,
+        Even if the run fails, ``installer_tracker`` updates the inventory of the installer that built the cluster,
         and ``committer`` commits the changes to Git.
         """
         self.check_digest(session, proposal)
@@ -363,21 +375,23 @@ class Change:
         if self.options.plan_only:
             self._report_planned_update(proposal.update)
             return None
-        observers: list[Observer] = [observer for observer in (tracker, committer) if observer]
+        observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
         observers.append(self.new_observer())
         try:
             outcome = proposal.run(observers) if proposal.run else None
         finally:
-            if tracker:
-                self._update_installer(tracker)
+            if installer_tracker:
+                self._update_installer(installer_tracker)
             if committer:
                 self._commit(committer)
         if self.first_plan is None and isinstance(proposal.plan, Plan):
+            # On a self-managed cluster (class Plan), later rounds are limited to the hosts of this plan.
             self.first_plan = proposal.plan
         return outcome
 
     def _show_and_confirm(self, session: Runner, proposal: Proposal) -> None:
         """Print the plan, and prompt for confirmation if it is the command's first plan and is going to run."""
+        # A plan without steps of its own, like a rollback, is described by its actions.
         proposed = (proposal.plan, proposal.actions)
         if proposed == self._confirmed:
             # The command has planned again, with the same result.
@@ -398,9 +412,9 @@ class Change:
             # Not with warn(): the text was printed with the plan already.
             self.report.warnings.append(f"{update.name}: {update.text}")
 
-    def _update_installer(self, tracker: Tracker) -> None:
+    def _update_installer(self, installer_tracker: Tracker) -> None:
         """Update the inventory of the installer that built the cluster; report its lines of all runs of the command."""
-        update = tracker.finish()
+        update = installer_tracker.finish()
         if not update:
             return
         earlier_update = self.report.installer
@@ -434,26 +448,28 @@ class Change:
             pause=report_retry,
         )
 
-    def _open_any(self, cluster: Cluster | CloudCluster, doing: str) -> AbstractContextManager[Runner]:
+    def _open_any(self, cluster: Cluster | CloudCluster, command: str) -> AbstractContextManager[Runner]:
         """Lock a cluster of any kind, and provide its session for planning."""
         if isinstance(cluster, CloudCluster):
-            return self._open_managed(cluster, doing)
-        return self._open_self_managed(cluster, doing)
+            return self._open_managed(cluster, command)
+        return self._open_self_managed(cluster, command)
 
     @contextmanager
-    def _open_managed(self, cluster: CloudCluster, doing: str) -> Iterator[cloud_session.CloudSession]:
+    def _open_managed(self, cluster: CloudCluster, command: str) -> Iterator[cloud_session.CloudSession]:
         """Lock a managed cluster, and provide its session for planning."""
-        with self._lock(cluster.name, doing):
+        with self._lock(cluster.name, command):
             session = cloud_session.CloudSession(cluster)
             # The last run may have left the rebalancing of zones suspended, although it is finished.
             session.begin_planning(newest=1)
             yield session
 
     @contextmanager
-    def _open_self_managed(self, cluster: Cluster, doing: str) -> Iterator[sessions.Session]:
+    def _open_self_managed(self, cluster: Cluster, command: str) -> Iterator[sessions.Session]:
         """Lock a self-managed cluster, report the warnings about its hosts, and provide its session for planning."""
+        connect_for_change = sessions.changing
         with (
-            self._lock_and_connect(cluster, doing, sessions.changing) as session,
+            self._lock_and_connect(cluster, command, connect_for_change) as session,
+            # If the change is refused and the inventory is out of date, this adds that likely cause to the error.
             checkout.explaining_refusals(session),
         ):
             for warning in session.warnings:
@@ -462,34 +478,36 @@ class Change:
 
     @contextmanager
     def _lock_and_connect(
-        self, cluster: Cluster, doing: str, connect: Callable[[Cluster], AbstractContextManager[sessions.Session]]
+        self, cluster: Cluster, command: str, connect: Callable[[Cluster], AbstractContextManager[sessions.Session]]
     ) -> Iterator[sessions.Session]:
         """Lock the cluster, open a session with ``connect``, pass the option --prepare to it, and yield it.
 
-        ``doing`` is the command that others see in the lock.
+        Other users see ``command`` in the lock.
         """
-        with self._lock(cluster.name, doing), connect(cluster) as session:
+        with self._lock(cluster.name, command), connect(cluster) as session:
             session.prepare = self.options.prepare
             yield session
 
-    def _lock(self, cluster: str, doing: str) -> AbstractContextManager[None]:
+    def _lock(self, cluster: str, command: str) -> AbstractContextManager[None]:
         """Return a context manager that holds the cluster's lock on this machine.
 
         --plan takes no lock while the lock is free. If a change holds it, --plan tries to take it and is refused.
         """
-        if self.options.plan_only and not lock.inspect(cluster):
-            return nullcontext()
-        return lock.locked(cluster, doing)
+        if self.options.plan_only:
+            lock_holder = lock.inspect(cluster)
+            if lock_holder is None:
+                return nullcontext()
+        return lock.locked(cluster, command)
 
     def _warn_of_unfinished(self, cluster: str) -> None:
-        """Warn if an earlier run is unfinished; the command can go on, since it reads the cluster's state anew."""
+        """Warn if an earlier run is unfinished; the command can continue, since it reads the current state."""
         if warning := history.unfinished_warning(cluster):
             self.report.say(f"warning: {warning}")
 
     def _warn_of_other_machines(self, session: Runner) -> None:
         """Warn if the runs of other machines cannot be read, or if another run is changing the cluster now."""
         if session.has_api:
-            _warn_of_unshared(self.report, session)
+            _warn_of_shared_journals(self.report, session)
         if other_run := session.other:
             description = other_run.describe(session.clock.now())
             self.report.warn(f"another run is changing cluster {session.name}: {description}")
@@ -498,15 +516,16 @@ class Change:
 def read_runs(report: ChangeReport, session: Runner) -> list[history.Run]:
     """Return the runs of all machines, and warn if some may be missing."""
     runs = session.all_runs()
-    _warn_of_unshared(report, session)
+    _warn_of_shared_journals(report, session)
     return runs
 
 
-def _warn_of_unshared(report: ChangeReport, session: Runner) -> None:
+def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
     """Report, once, a problem with the journals that machines share through the cluster."""
-    if not session.shared:
+    shared_journals = session.shared
+    if not shared_journals:
         return
-    warning = session.shared.warning
+    warning = shared_journals.warning
     if warning and warning not in report.warnings:
         report.warn(warning)
 

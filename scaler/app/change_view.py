@@ -33,7 +33,8 @@ class ChangeView:
 
     def format_hosts(self, names: Iterable[str]) -> str:
         """Return the host ``names`` as text; a long list is shortened unless the view is verbose."""
-        return shown(host_list(names), verbose=self.verbose)
+        text_with_summary = host_list(names)
+        return shown(text_with_summary, verbose=self.verbose)
 
     def present_state(self) -> str:
         """Return the word for a host that needs no change, as in "n1 is absent already"."""
@@ -66,7 +67,7 @@ class ChangeView:
         return {host.name for host in self.plan.hosts}
 
     def notes(self) -> Iterable[str]:
-        """Return no lines; a subclass can return lines about losses, which are printed after the warnings."""
+        """Return no lines; a subclass can list what is lost by the change, to print after the warnings."""
         return ()
 
     def phases(self) -> Iterable[str] | None:
@@ -100,8 +101,9 @@ class ChangeView:
 
 
 def view_of(plan: AnyPlan, *, verbose: bool = False) -> ChangeView:
-    """Return the view that the catalog names for the change of ``plan``."""
-    view_class: type[ChangeView] = resolve_name(f"scaler.{plan.kind.view}")
+    """Return the view of ``plan``; each kind of change names the class of its view."""
+    class_path = f"scaler.{plan.kind.view}"
+    view_class: type[ChangeView] = resolve_name(class_path)
     return view_class(plan, verbose=verbose)
 
 

@@ -22,19 +22,22 @@ def add_to_join(session: Session, plan: Plan) -> Plan:
     The step spreads a CoreDNS that scaler installed. For any other DNS, only a plan that adds masters gets the step,
     which then just reports where the pods run.
     """
-    if plan.empty or not (_has_own_dns(session) or plan.adds_to == "masters"):
+    if plan.empty:
+        return plan
+    if not _scaler_installed_dns(session) and plan.adds_to != "masters":
         return plan
     placement = _read_placement(session)
     if placement is None:
         return plan
-    # A host that joins may be a node that is drained first.
-    remaining_nodes = placement.nodes - set(plan.hosts_of("drains"))
-    if len(remaining_nodes) > 1:
+    # A worker that becomes a master is drained first, and loses its DNS pods.
+    drained_nodes = set(plan.hosts_of("drains"))
+    nodes_keeping_dns = placement.nodes - drained_nodes
+    if len(nodes_keeping_dns) > 1:
         return plan
     if not _may_spread(session, placement):
         # Without nodes to evict on, the step only reports where DNS runs.
         return dns.after_join(plan, evicts_on=())
-    # Right after init, the pods on the master may not be Ready yet.
+    # Right after init, no DNS pod may be Ready yet; the pods are then on the masters.
     dns_nodes = placement.nodes or [master.name for master in session.cluster.masters]
     return dns.after_join(plan, evicts_on=dns_nodes)
 
@@ -42,7 +45,9 @@ def add_to_join(session: Session, plan: Plan) -> Plan:
 def add_to_maintenance(session: Session, state: ClusterState, plan: Plan) -> Plan:
     """Return ``plan`` with a step that spreads scaler's own CoreDNS again, if a drain leaves it only one node."""
     drained = plan.batches("awaits-evicted-pods")
-    placement = _read_placement(session) if drained and len(state.nodes) > 1 and _has_own_dns(session) else None
+    placement = (
+        _read_placement(session) if drained and len(state.nodes) > 1 and _scaler_installed_dns(session) else None
+    )
     if placement is None or not _may_spread(session, placement):
         return plan
     accepting = {*placement.nodes, *placement.free_nodes(state.nodes)}
@@ -62,13 +67,13 @@ def add_to_new_image(session: Session, state: ClusterState, plan: Plan) -> Plan:
     return dns.after_upgrade(plan, evicts_on=accepting) if len(accepting) > 1 else plan
 
 
-def _has_own_dns(session: Session) -> bool:
+def _scaler_installed_dns(session: Session) -> bool:
     return coredns.is_installed_by_scaler(session.cluster.settings)
 
 
 def _may_spread(session: Session, placement: DnsPlacement) -> bool:
     """Return whether DNS is scaler's own CoreDNS, with a replica that answers while another is evicted."""
-    return _has_own_dns(session) and placement.deployment == "coredns" and placement.replicas > 1
+    return _scaler_installed_dns(session) and placement.deployment == "coredns" and placement.replicas > 1
 
 
 def _read_placement(session: Session) -> DnsPlacement | None:

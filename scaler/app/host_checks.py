@@ -33,7 +33,7 @@ class _Facts(SystemFacts):
 
 class _Result(NamedTuple):
     findings: list[Finding]
-    edited: bool
+    balancer_was_edited: bool
 
 
 def affected_hosts(cluster: Cluster, plan: Plan) -> list[Host]:
@@ -50,7 +50,7 @@ def affected_hosts(cluster: Cluster, plan: Plan) -> list[Host]:
     by_name = {host.name: host for host in hosts}
     # If both the plan and the inventory have a host, the plan's copy counts.
     by_name |= {host.name: host for host in plan.hosts}
-    return plan.reachable(by_name.values())
+    return [host for host in by_name.values() if host.name not in plan.dead]
 
 
 def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list[str]:
@@ -61,8 +61,8 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
     Returns the names of the hosts whose load balancer files may have been edited by hand.
     """
     hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
-    to_prepare = prepare_hosts.planned(plan)
-    results = on_each(hosts, lambda host: _check(ssh, cluster, plan, host, prepare=host.name in to_prepare))
+    hosts_to_prepare = prepare_hosts.planned(plan)
+    results = on_each(hosts, lambda host: _check_host(ssh, cluster, plan, host, prepare=host.name in hosts_to_prepare))
     failures = []
     edited_balancers = []
     for name, result in results.items():
@@ -72,7 +72,7 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
             failures.append(Finding(check="system", host=name, message=result.message, remedy=result.hint))
         else:
             failures += [finding for finding in result.findings if not finding.warning]
-            if result.edited:
+            if result.balancer_was_edited:
                 edited_balancers.append(name)
     if failures:
         raise PreflightError(as_text(failures), hint=NEXT_STEP)
@@ -84,7 +84,7 @@ def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[Finding]:
     """Return the findings about programs of load balancers that scaler can install on the hosts of ``plan``."""
     if not _changes_control_plane(plan):
         return []
-    results = on_each(plan.hosts, lambda host: _check(ssh, cluster, plan, host, prepare=True))
+    results = on_each(plan.hosts, lambda host: _check_host(ssh, cluster, plan, host, prepare=True))
     findings = []
     for result in results.values():
         # must_pass reports the hosts that cannot be read.
@@ -98,7 +98,7 @@ def _changes_control_plane(plan: Plan) -> bool:
     return plan.adds_to in _CONTROL_PLANE or plan.removes_from in _CONTROL_PLANE or changes_balancers(plan)
 
 
-def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool) -> _Result:
+def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool) -> _Result:
     """Check the Python of ``host``, and the programs and ports of its load balancer, if ``plan`` configures one.
 
     With ``prepare``, a problem that scaler can fix on a new host is only a warning.
@@ -106,13 +106,15 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool)
     programs = _balancer_programs(cluster, plan, host)
     is_new_balancer = bool(programs) and plan.creates_cluster
     files = _balancer_files(cluster) if programs else []
-    facts = _read(ssh, host, {"balancers": programs, "joins": is_new_balancer, "balancer_files": files})
+    # With "joins", the facts include those needed for a new host, such as the state of firewalld.
+    facts = _read_system_facts(ssh, host, {"balancers": programs, "joins": is_new_balancer, "balancer_files": files})
 
     balancer_violations = list(components.balancer_violations(facts))
     if host not in plan.joining:
-        # scaler installs no packages on hosts that are in service.
+        # scaler installs no packages on hosts that are in service: drop the automatic fix of each violation.
         balancer_violations = [violation._replace(preparation=None) for violation in balancer_violations]
-    violations_by_check = {"system": list(system.old_python(facts)), "balancer": balancer_violations}
+    python_violations = list(system.old_python(facts))
+    violations_by_check = {"system": python_violations, "balancer": balancer_violations}
     if is_new_balancer and facts.firewalld:
         interface = interface_of(ssh, host, host.address)
         ports = _balancer_ports(cluster, host)
@@ -121,7 +123,7 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool)
     findings = []
     for check, violations in violations_by_check.items():
         findings += [violation.as_finding(check, host.name, prepare=prepare) for violation in violations]
-    return _Result(findings, facts.edited)
+    return _Result(findings, balancer_was_edited=facts.edited)
 
 
 def _balancer_programs(cluster: Cluster, plan: Plan, host: Host) -> list[str]:
@@ -130,7 +132,8 @@ def _balancer_programs(cluster: Cluster, plan: Plan, host: Host) -> list[str]:
     if not _changes_control_plane(plan) or host in plan.leaving:
         return []
     control_plane = {member.name for member in (*cluster.masters, *cluster.etcd, *plan.hosts)}
-    return components.balancer_programs(cluster, host, worker=host.name not in control_plane)
+    is_worker = host.name not in control_plane
+    return components.balancer_programs(cluster, host, worker=is_worker)
 
 
 def _balancer_ports(cluster: Cluster, balancer: Host) -> dict[str, list[str]]:
@@ -151,7 +154,7 @@ def _balancer_files(cluster: Cluster) -> list[str]:
     return files
 
 
-def _read(ssh: Ssh, host: Host, request: dict[str, object]) -> _Facts:
+def _read_system_facts(ssh: Ssh, host: Host, request: dict[str, object]) -> _Facts:
     """Read the facts in ``request`` about the system of ``host``."""
     try:
         return host_script.read(ssh, host, "system.read", request, _Facts, failed="its system cannot be read")

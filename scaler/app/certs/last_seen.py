@@ -33,8 +33,9 @@ def read(cluster: Cluster) -> list[CertificateSnapshot]:
         stored = _Stored.model_validate_json((state_dir() / cluster.name / _FILE).read_bytes())
     except (OSError, ValidationError):
         return []
-    workers = {host.name for host in cluster.working()}
-    return [certificate for certificate in stored.certificates if certificate.host in workers]
+    workers_without_masters = cluster.working()
+    worker_names = {host.name for host in workers_without_masters}
+    return [certificate for certificate in stored.certificates if certificate.host in worker_names]
 
 
 def record(cluster: Cluster, found: CertificateList) -> None:

@@ -8,7 +8,7 @@ from scaler.app import dns_spread, preflight
 from scaler.app.control_plane import addition, etcd_clients, promotion
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.control_plane.repair import plan_repair
-from scaler.app.load_balancers.checks import with_checks
+from scaler.app.load_balancers import checks as load_balancer_checks
 from scaler.errors import InputError
 from scaler.plan import file_sources
 from scaler.plan.membership import RowKind
@@ -42,6 +42,7 @@ def plan_masters(
         return plan_repair(session, "masters", hosts, progress)
     plan = plan_new_masters(session, hosts, allow_even=allow_even, progress=progress, drain=drain)
     plan = etcd_clients.add_to_plan(session, plan)
+    # Check the load balancers, and add their warnings and the files to edit to the plan.
     return session.with_balancers(plan)
 
 
@@ -60,20 +61,21 @@ def plan_new_masters(
     """
     snapshot = addition.inspect(session, hosts, becomes="masters", progress=progress, lost=lost)
     lost_names = {host.name for host in lost}
-    voters = snapshot.table.hosts_of(RowKind.VOTERS) - lost_names
-    backends = snapshot.table.hosts_of(RowKind.BACKENDS) - lost_names
-    states = {host.name: add_master.master_state(host, session.cluster, voters, backends) for host in hosts}
+    voters = snapshot.membership_table.hosts_of(RowKind.VOTERS) - lost_names
+    backends = snapshot.membership_table.hosts_of(RowKind.BACKENDS) - lost_names
+    master_states = {host.name: add_master.master_state(host, session.cluster, voters, backends) for host in hosts}
+    endpoint_addresses = addresses_of(session.cluster.settings.api_host)
     plan = add_master.plan(
         session.cluster,
         snapshot.state,
         hosts,
-        states,
+        master_states,
         voters=voters,
         allow_even=allow_even,
         warnings=snapshot.warnings,
-        existing=snapshot.existing,
+        existing=snapshot.inherited_settings,
         build=snapshot.build,
-        addresses=addresses_of(session.cluster.settings.api_host),
+        addresses=endpoint_addresses,
         rejoins=snapshot.rejoins,
     )
     plan = dns_spread.add_to_join(session, plan)
@@ -84,14 +86,14 @@ def plan_new_masters(
 
 
 def _with_new_balancer_checks(session: Session, plan: Plan, progress: Callable[[str], None]) -> Plan:
-    """Check the new masters that also become load balancers, and return ``plan`` with the results."""
+    """Check the new masters that also become load balancers, and return ``plan`` with their preparations."""
     new_balancers = [plan.host(name) for name in plan.hosts_of("adds-balancer")]
     if not new_balancers:
         return plan
     all_masters = (*session.cluster.masters, *plan.hosts)
     future_cluster = session.cluster.model_copy(update={"masters": all_masters})
     future_cluster = with_balancers(future_cluster, new_balancers)
-    return with_checks(session, future_cluster, plan, progress=progress)
+    return load_balancer_checks.with_checks(session, future_cluster, plan, progress=progress)
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -111,13 +113,14 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     if _are_members(hosts, cluster.etcd):
         return plan_repair(session, "etcd", hosts, progress)
     snapshot = addition.inspect(session, hosts, becomes="etcd", progress=progress)
-    voters = snapshot.table.hosts_of(RowKind.VOTERS)
+    voters = snapshot.membership_table.hosts_of(RowKind.VOTERS)
     plan = add_etcd.plan(
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
     )
-    plan = plan.model_copy(update={"inherited_variables": snapshot.existing.inherited_variables})
+    plan = plan.model_copy(update={"inherited_variables": snapshot.inherited_settings.inherited_variables})
     plan = preflight.with_fence(session, plan)
     plan = etcd_clients.add_to_plan(session, plan)
+    # Check the load balancers, and add their warnings and the files to edit to the plan.
     return session.with_balancers(plan)
 
 

@@ -37,15 +37,22 @@ if TYPE_CHECKING:
 
 
 class ClusterSnapshot(NamedTuple):
-    """Hold the state of a cluster that passed all checks; ``table`` is its control-plane membership."""
+    """Hold the state of a cluster that passed all checks."""
 
     state: ClusterState
-    table: MembershipTable
+    membership_table: MembershipTable
     warnings: tuple[str, ...]
-    existing: ExistingNodes
+    inherited_settings: ExistingNodes
     build: MasterBuild
     findings: tuple[Finding, ...]
     rejoins: dict[str, Rejoin]
+
+
+class _Mismatch(NamedTuple):
+    """A difference between the cluster and its inventory that prevents a change."""
+
+    message: str
+    hint: str = "finish or undo the earlier change first (the same command again finishes it)"
 
 
 @with_down_host_hints
@@ -57,32 +64,27 @@ def inspect(
     progress: Callable[[str], None],
     lost: Sequence[Host] = (),
 ) -> ClusterSnapshot:
-    """Check the cluster and the new ``hosts`` in parallel, and return the state of the cluster.
+    """Check the cluster and the ``hosts`` that join the group ``becomes``; return the state of the cluster.
 
     Raises InputError, GuardError, PreflightError or IntegrityError if the change is not possible. ``lost`` are
     permanently lost hosts, in no group of the session's cluster, that are removed before a host is added.
     """
-    session.require_local_files()
-    cluster = session.cluster
-    must_be_possible(cluster, ADD_COMMANDS[becomes])
-    addresses.must_be_known([*hosts, *lost, *cluster.control_plane.values()])
-    installer = session.installer.masters
-    installer.check_local_files(cluster, hosts, becomes, session.clock.now())
-    if version_refusal := etcd_versions.refusal(cluster.settings.etcd_version):
-        raise GuardError(version_refusal, hint="upgrade etcd first")
+    _check_inventory_and_local_files(session, hosts, becomes, lost)
 
+    cluster = session.cluster
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
-    lost_peer_urls = [etcd_health.peer_url(host) for host in lost]
+    leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
     with Threads(3) as pool:
+        members_added_by_scaler = session.own_members()
         etcd_task = pool.submit(
             etcd_health.wait_until_stable,
             session.etcd,
             session.clock,
-            session.own_members(),
-            going=lost_peer_urls or None,
+            members_added_by_scaler,
+            going=leaving_peer_urls or None,
         )
-        binaries = installer.store_binaries(cluster.settings, hosts, becomes)
-        binaries_task = pool.submit(session.store.verify, binaries, progress)
+        needed_binaries = session.installer.masters.store_binaries(cluster.settings, hosts, becomes)
+        binaries_task = pool.submit(session.store.verify, needed_binaries, progress)
         cluster_task = pool.submit(_inspect_cluster, session, hosts, becomes, lost, progress)
         # If etcd is unhealthy, most other checks fail too: report the cause and not its effects.
         etcd_state = etcd_task.result()
@@ -90,7 +92,7 @@ def inspect(
         binaries_task.result()
 
     if lost:
-        _others_must_be_healthy(etcd_state, lost_peer_urls)
+        _staying_members_must_be_healthy(etcd_state, leaving_peer_urls)
     # Record for the steps when etcd was last known to be stable.
     session.stable_at = session.clock.monotonic()
     if difference := etcd_health.data_difference(session.etcd, etcd_state):
@@ -99,9 +101,24 @@ def inspect(
     return snapshot._replace(warnings=(*snapshot.warnings, *version_warnings))
 
 
-def _others_must_be_healthy(state: EtcdState, lost_peer_urls: Collection[str]) -> None:
+def _check_inventory_and_local_files(
+    session: Session, hosts: Sequence[Host], group: Group, lost: Sequence[Host]
+) -> None:
+    """Raise an error if the inventory or the files on this machine do not allow adding ``hosts`` to ``group``."""
+    session.require_local_files()
+    cluster = session.cluster
+    command = ADD_COMMANDS[group]
+    must_be_possible(cluster, command)
+    addresses.must_be_known([*hosts, *lost, *cluster.control_plane.values()])
+    master_installer = session.installer.masters
+    master_installer.check_local_files(cluster, hosts, group, session.clock.now())
+    if version_refusal := etcd_versions.refusal(cluster.settings.etcd_version):
+        raise GuardError(version_refusal, hint="upgrade etcd first")
+
+
+def _staying_members_must_be_healthy(state: EtcdState, leaving_peer_urls: Collection[str]) -> None:
     """Raise GuardError if a member is down that is not being removed: then no member can be added."""
-    staying = [member for member in state.voting_members if set(member.peer_urls).isdisjoint(lost_peer_urls)]
+    staying = [member for member in state.voting_members if set(member.peer_urls).isdisjoint(leaving_peer_urls)]
     unhealthy = [member.called for member in staying if member.id not in state.healthy]
     if unhealthy:
         raise GuardError(
@@ -139,48 +156,65 @@ def _inspect_cluster(
     ``lost`` are permanently lost hosts that are removed first. Raises PreflightError with the problems.
     """
     cluster = session.cluster
-    installer = session.installer.masters
-    names = [host.name for host in hosts]
+    master_installer = session.installer.masters
+    joining_names = [host.name for host in hosts]
     lost_names = [host.name for host in lost]
-    member_names = {host.name for host in getattr(cluster, becomes)}
+    group_members = cluster.masters if becomes == "masters" else cluster.etcd
+    member_names = {host.name for host in group_members}
     new_hosts = [host for host in hosts if host.name not in member_names]
 
     # Check the running cluster.
     state = _read_state(session, becomes)
     if becomes == "masters":
         _check_kubernetes_version(cluster, state)
-    installer.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
+    master_installer.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     running_hosts = parity.RunningHosts(session, becomes, lost)
     membership_table = _read_membership(session, hosts, becomes, lost)
-    warnings = check_membership(membership_table, cluster, new=names, leaving=lost_names)
+    warnings = check_membership(membership_table, cluster, new=joining_names, leaving=lost_names)
     serving_names = membership_table.hosts_of(RowKind.VOTERS) | membership_table.hosts_of(RowKind.BACKENDS)
     network = networks.NetworkSnapshot()
     if becomes == "masters" and hosts:
         not_serving = [host for host in new_hosts if host.name not in serving_names]
         promotion.must_be_possible(cluster, state, not_serving)
-        # A lost master is a member of etcd only if etcd runs on the masters.
-        lost_members = lost if cluster.own_etcd else ()
-        network = networks.inspect(session, state, without=names + lost_names, lost=lost_members)
+        network = _inspect_network(session, state, hosts, lost)
 
     # Check the new hosts.
     addition = running_hosts.addition_of(new_hosts)
+    # The build is the installer's part of the plan: how the new hosts are set up.
     build = MasterBuild()
     findings: list[Finding] = []
     if new_hosts:
-        build = installer.prepare_build(session, _without_nodes(state, lost_names), addition, progress)
+        build = master_installer.prepare_build(session, _without_nodes(state, lost_names), addition, progress)
         findings = _run_preflight(session, state, addition, build, network)
     rejoin_finder = _find_rejoins(session, state, addition)
-    findings = _without_expected(findings + rejoin_finder.findings, serving_names)
+    findings = _drop_expected_findings(findings + rejoin_finder.findings, serving_names)
     warnings += [*build.warnings, *network.warnings]
     warnings += preflight.must_pass(findings)
     warnings += running_hosts.check(addition)
 
-    # New hosts inherit the profile of the running control plane, not that of the kubelets.
-    network_with_profile = network._replace(profile=running_hosts.profile)
-    inherited_settings = network_with_profile.existing_nodes
+    inherited_settings = _inherited_settings(network, running_hosts)
     return ClusterSnapshot(
         state, membership_table, tuple(warnings), inherited_settings, build, tuple(findings), rejoin_finder.rejoins
     )
+
+
+def _inspect_network(
+    session: Session, state: ClusterState, joining: Sequence[Host], lost: Sequence[Host]
+) -> networks.NetworkSnapshot:
+    """Read the pod network and the setup of the nodes; the ``joining`` and ``lost`` masters are not queried."""
+    skipped_names = [host.name for host in (*joining, *lost)]
+    etcd_runs_on_masters = session.cluster.own_etcd
+    lost_etcd_members = lost if etcd_runs_on_masters else ()
+    return networks.inspect(session, state, without=skipped_names, lost=lost_etcd_members)
+
+
+def _inherited_settings(node_setup: networks.NetworkSnapshot, control_plane: parity.RunningHosts) -> ExistingNodes:
+    """Return the settings that new hosts inherit from the existing nodes.
+
+    Only the hardening profile (cis or legacy) comes from the running ``control_plane``, and not from the kubelets.
+    """
+    inherited_setup = node_setup._replace(profile=control_plane.profile)
+    return inherited_setup.existing_nodes
 
 
 def _read_state(session: Session, becomes: Group) -> ClusterState:
@@ -207,10 +241,12 @@ def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lo
     """Read which hosts etcd, the API servers and the load balancers list; the ``lost`` hosts are not contacted."""
     lost_names = tuple(host.name for host in lost)
     context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), adds_to=becomes, dead=lost_names)
+    # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
+    etcd_runs_on_masters = session.cluster.own_etcd
+    query_balancers_on_workers = not etcd_runs_on_masters
     with balancer_checks.as_preflight_error():
-        # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
-        etcd_is_external = not session.cluster.own_etcd
-        return membership.inspect(context, everywhere=etcd_is_external, configured=True)
+        # With ``configured``, a backend counts even while it is down.
+        return membership.inspect(context, everywhere=query_balancers_on_workers, configured=True)
 
 
 def _without_nodes(state: ClusterState, names: Collection[str]) -> ClusterState:
@@ -227,7 +263,9 @@ def _run_preflight(
     api_servers = []
     if addition.group == "masters":
         api_servers = [f"{master.address}:6443" for master in cluster.masters]
+    # On an adopted cluster, a model describes the files and units that a new node copies from an existing one.
     node_model = build.node_source.model if build.node_source else None
+    paths_that_must_not_exist = build.leftovers
     return preflight.inspect(
         session,
         addition.hosts,
@@ -237,29 +275,32 @@ def _run_preflight(
         becomes=addition.group,
         existing=lambda: network,
         model=node_model,
-        leftovers=build.leftovers,
+        leftovers=paths_that_must_not_exist,
     )
 
 
 def _find_rejoins(session: Session, state: ClusterState, addition: Addition) -> RejoinFinder:
-    """Return a finder that has inspected the new masters which are workers or still have a node installed.
+    """Find the new masters that are or were nodes, and so must join again; the returned finder holds the results.
 
-    The finder stays empty for members of etcd, and on an adopted cluster, where masters copy a reference master.
+    Nothing is searched for members of etcd, or on an adopted cluster, where new masters copy an existing master.
     """
     finder = RejoinFinder(session, state, as_masters=True)
-    if addition.group == "masters" and not session.cluster.settings.masters_from_reference:
-        workers = {node.name for node in state.nodes if not node.is_master}
-        installed = [host for host in addition.hosts if host.name in workers or host.name in session.installed]
-        finder.inspect(installed, without_role=workers)
+    copies_existing_master = session.cluster.settings.masters_from_reference
+    if addition.group == "masters" and not copies_existing_master:
+        nodes_without_master_role = {node.name for node in state.nodes if not node.is_master}
+        hosts_with_node_files = session.installed
+        candidate_names = nodes_without_master_role | hosts_with_node_files
+        candidates = [host for host in addition.hosts if host.name in candidate_names]
+        finder.inspect(candidates, without_role=nodes_without_master_role)
     return finder
 
 
-def _without_expected(findings: Sequence[Finding], serving: Collection[str]) -> list[Finding]:
+def _drop_expected_findings(findings: Sequence[Finding], serving: Collection[str]) -> list[Finding]:
     """Drop the findings that are expected on a host that is ``serving`` already, such as ports in use."""
     return [
         finding
         for finding in findings
-        if finding.host not in serving or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
+        if not (finding.host in serving and finding.check in preflight.IGNORED_ON_RUNNING_HOSTS)
     ]
 
 
@@ -273,30 +314,41 @@ def check_membership(
     """
     etcd_members = {host.name for host in cluster.etcd}
     masters = {host.name for host in cluster.masters}
-    problems: list[str] = []
+    mismatches: list[_Mismatch] = []
     warnings = []
-    hint = "finish or undo the earlier change first (the same command again finishes it)"
     for row in table.rows:
-        # Skip a list that is kept on a leaving host.
-        if row.owner in leaving:
+        is_kept_on_leaving_host = row.owner in leaving
+        if is_kept_on_leaving_host:
             continue
         expected = etcd_members if row.of_etcd else masters
         unknown = sorted(set(row.hosts) - expected - set(new) - set(leaving))
         missing = sorted(expected - set(row.hosts) - set(leaving))
         if unknown:
-            problems.append(f"{row.title}: {', '.join(unknown)} is not in the inventory")
-        if missing and row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}:
-            warnings.append(f"{row.title}: {', '.join(missing)} is missing; this run adds it")
-        elif missing:
-            if row.kind is RowKind.NODES and not problems:
-                hint = f"repair the Node first: scaler add-master {' '.join(missing)}"
-            problems.append(f"{row.title}: {', '.join(missing)} is missing")
-    partially_removed = table.without_vote(etcd_members)
-    if any(name not in leaving for name in partially_removed):
-        hint = removal_advice(partially_removed, on_masters=cluster.own_etcd)
-    if problems:
-        raise PreflightError(
-            "the cluster does not match its inventory:\n" + "\n".join(problems),
-            hint=f"{hint}; nothing was changed",
-        )
+            mismatches.append(_Mismatch(f"{row.title}: {', '.join(unknown)} is not in the inventory"))
+        if not missing:
+            continue
+        message = f"{row.title}: {', '.join(missing)} is missing"
+        if row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}:
+            warnings.append(f"{message}; this run adds it")
+        elif row.kind is RowKind.NODES:
+            mismatches.append(_Mismatch(message, hint=f"repair the Node first: scaler add-master {' '.join(missing)}"))
+        else:
+            mismatches.append(_Mismatch(message))
+    if mismatches:
+        raise _mismatch_error(mismatches, table, cluster, leaving)
     return warnings
+
+
+def _mismatch_error(
+    mismatches: Sequence[_Mismatch], table: MembershipTable, cluster: Cluster, leaving: Collection[str]
+) -> PreflightError:
+    """Return the error that lists ``mismatches``, with the hint for an unfinished removal or for the first mismatch."""
+    members_in_inventory = {host.name for host in cluster.etcd}
+    removed_from_etcd = table.without_vote(members_in_inventory)
+    other_removal_is_unfinished = any(name not in leaving for name in removed_from_etcd)
+    if other_removal_is_unfinished:
+        hint = removal_advice(removed_from_etcd, on_masters=cluster.own_etcd)
+    else:
+        hint = mismatches[0].hint
+    listing = "\n".join(mismatch.message for mismatch in mismatches)
+    return PreflightError(f"the cluster does not match its inventory:\n{listing}", hint=f"{hint}; nothing was changed")

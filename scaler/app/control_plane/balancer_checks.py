@@ -53,12 +53,12 @@ def inspect(context: StepContext) -> list[str]:
     """
     plan = context.plan
     with as_preflight_error():
-        stale_balancers = host_list(_with_stale_backends(context))
+        stale_balancers = host_list(_find_stale_balancers(context))
     _must_keep_vip(context)
     down_warnings = member_lists.balancer_warnings(plan, context.cluster, context.balancers_down)
     warnings = [warning for warning in down_warnings if warning not in plan.warnings]
     if stale_balancers:
-        warnings.append(_check_stale_backends(context, stale_balancers))
+        warnings.append(_stale_warning_or_raise(context, stale_balancers))
     return warnings
 
 
@@ -69,13 +69,14 @@ def _must_keep_vip(context: StepContext) -> None:
     if plan.removes_from != "masters" or steps_adding_balancers:
         return
     for host in plan.reachable(plan.leaving):
-        if why := why_vip_stays(context, host):
+        if takeover_obstacle := why_vip_stays(context, host):
             raise GuardError(
-                f"{host.name} cannot be removed: {why}", hint="start another load balancer first; nothing was changed"
+                f"{host.name} cannot be removed: {takeover_obstacle}",
+                hint="start another load balancer first; nothing was changed",
             )
 
 
-def _check_stale_backends(context: StepContext, balancers: str) -> str:
+def _stale_warning_or_raise(context: StepContext, balancers: str) -> str:
     """Return the warning about the stale backends of ``balancers``; raises PreflightError if the plan must wait."""
     plan = context.plan
     message = f"the backends of {balancers} differ from the masters"
@@ -96,7 +97,7 @@ def inspect_for_rollback(context: StepContext) -> tuple[str, ...]:
     return tuple(member_lists.balancer_warnings(context.plan, context.cluster, context.balancers_down))
 
 
-def _with_stale_backends(context: StepContext) -> Iterator[str]:
+def _find_stale_balancers(context: StepContext) -> Iterator[str]:
     """Yield the load balancers whose backends differ from the masters, apart from the hosts that join or leave."""
     plan = context.plan
     joining_or_leaving = {host.address for host in (*plan.joining, *plan.leaving)}

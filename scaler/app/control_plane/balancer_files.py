@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
-# Nodes have the same file, so some of them show its path.
 _SAMPLED_WORKERS = 3
 
 
@@ -40,11 +39,13 @@ def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
     if not isinstance(driver, InPlace) or not changes_balancers(plan):
         return plan
     reachable = {balancer.name for balancer in reachable_balancers(context)}
+    # All workers have the same file, so a few of them are enough to find its path.
     candidates = (*cluster.workers[:_SAMPLED_WORKERS], *cluster.masters, *cluster.loadbalancers)
     balancer_hosts = {host.name: host for host in candidates if host.name in reachable}
-    # Unlike the context's client, ``ssh`` does not retry: a host that does not answer is left to the steps.
+    cluster_with_new_masters = clients(context).cluster
+    # Unlike ``context.ssh``, ``ssh`` does not retry: a host that does not answer is left to the steps.
     clients_without_retries = lb.BalancerClients(
-        cluster=clients(context).cluster, ssh=ssh, play=playbook_runner(context), ca=""
+        cluster=cluster_with_new_masters, ssh=ssh, play=playbook_runner(context), ca=""
     )
     files_by_host = on_each(balancer_hosts.values(), lambda host: driver.files_on(clients_without_retries, host))
     paths: set[str] = set()

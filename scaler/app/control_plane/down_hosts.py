@@ -18,25 +18,26 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 P = ParamSpec("P")
-Named = TypeVar("Named", bound="Sequence[Host | str]")
+HostsOrNames = TypeVar("HostsOrNames", bound="Sequence[Host | str]")
 T = TypeVar("T")
 
 
 def with_down_host_hints(
-    inspect: Callable[Concatenate[Session, Named, P], T],
-) -> Callable[Concatenate[Session, Named, P], T]:
+    inspect: Callable[Concatenate[Session, HostsOrNames, P], T],
+) -> Callable[Concatenate[Session, HostsOrNames, P], T]:
     """Decorate a function that inspects the cluster for a change of some hosts.
 
     If it fails because another master or etcd member is down, its error gets a hint with the way out.
     """
 
     @wraps(inspect)
-    def with_hints(session: Session, hosts: Named, /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def with_hints(session: Session, hosts: HostsOrNames, /, *args: P.args, **kwargs: P.kwargs) -> T:
         try:
             return inspect(session, hosts, *args, **kwargs)
         except ScalerError as e:
             has_unhealthy_member = isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY
-            if is_silent(e) or has_unhealthy_member:
+            got_no_answer = is_silent(e)
+            if got_no_answer or has_unhealthy_member:
                 host_names = {host if isinstance(host, str) else host.name for host in hosts}
                 if advice := _down_host_advice(session, host_names):
                     e.hint = f"{e.hint}; {advice}" if e.hint else advice

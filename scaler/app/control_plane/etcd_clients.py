@@ -8,7 +8,6 @@ from scaler.app import networks
 from scaler.drivers import cni
 from scaler.gateways import kube
 from scaler.plan.recipes import etcd_clients
-from scaler.steps.base import without
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -24,17 +23,27 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
     is_repair = not changed_group
     if plan.without_api or (plan.empty and not is_repair):
         return plan
-    if changed_group == "masters" and not cluster.own_etcd:
-        # etcd runs on separate hosts, so its members stay the same.
+    etcd_runs_on_masters = cluster.own_etcd
+    if changed_group == "masters" and not etcd_runs_on_masters:
+        # The members of etcd stay the same.
         return plan
     driver = cni.driver_for(cluster.settings.cni)
-    etcd_list = driver.etcd_list(networks.clients(session, plan.joining))
+    cni_clients = networks.clients(session, plan.joining)
+    etcd_list = driver.etcd_list(cni_clients)
     if etcd_list is None:
         return plan
     leaving = {host.name for host in plan.leaving}
-    staying_urls = [client_url(host) for host in without(cluster.etcd, leaving)]
+    staying_urls = [client_url(host) for host in cluster.etcd if host.name not in leaving]
     joining_urls = [client_url(host) for host in plan.joining]
-    new_or_lost = [*plan.hosts_of("adds-node"), *plan.dead]
-    nodes = kube.nodes(session.kube, new_or_lost) if new_or_lost else ()
-    new_or_lost_with_node = {node.name for node in nodes}
-    return etcd_clients.add_to(plan, etcd_list, staying_urls, joining_urls, new_or_lost_with_node)
+    # These Nodes affect how many pods of the CNI the update restarts.
+    new_or_lost_nodes = _read_new_or_lost_nodes(session, plan)
+    return etcd_clients.add_to(plan, etcd_list, staying_urls, joining_urls, new_or_lost_nodes)
+
+
+def _read_new_or_lost_nodes(session: Session, plan: Plan) -> set[str]:
+    """Return the names of the new and the permanently lost hosts of ``plan`` that have a Node now."""
+    new_names = plan.hosts_of("adds-node")
+    names = [*new_names, *plan.dead]
+    if not names:
+        return set()
+    return {node.name for node in kube.nodes(session.kube, names)}

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.app.session import Session
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
     from scaler.preflight.parity.compare import SettingDifference
     from scaler.preflight.parity.setups import Setup
 
@@ -30,26 +30,28 @@ class RunningHosts:
     """The running hosts that new ones in the group ``becomes`` must equal; ``lost`` ones are not read."""
 
     def __init__(self, session: Session, becomes: Group, lost: Sequence[Host] = ()) -> None:
-        """Read the components of the running hosts; raises PreflightError if a master runs no API server."""
+        """Read the setup of each host in the group ``becomes``; raise PreflightError if a master runs no API server."""
         cluster = session.cluster
         self._session = session
         self._group = becomes
-        runs_etcd = becomes == "etcd" or cluster.own_etcd
+        etcd_runs_on_masters = cluster.own_etcd
+        runs_etcd = becomes == "etcd" or etcd_runs_on_masters
         components: tuple[str, ...] = tuple(COMPONENTS) if becomes == "masters" else ()
         if runs_etcd:
             components += (ETCD,)
-        self._running_setups = setups.read_all(session.ssh, getattr(cluster, becomes), components)
+        running_hosts = cluster.masters if becomes == "masters" else cluster.etcd
+        self._running_setups = setups.read_all(session.ssh, running_hosts, components)
         if becomes == "masters":
             _must_run_api_servers(self._running_setups)
         # A lost host cannot be read, but the comparison must still recognise its name and address.
         lost_setups = [setups.Setup(host, setups.ControlPlaneSettings()) for host in lost]
         self._running_and_lost_setups = [*self._running_setups, *lost_setups]
         self._comparison = Comparison(self._running_and_lost_setups, cluster.settings.control_plane_may_differ)
-        self._quotas = etcd_health.read_quotas(session.etcd) if runs_etcd else {}
+        self._etcd_quotas = etcd_health.read_quotas(session.etcd) if runs_etcd else {}
 
     @property
     def profile(self) -> str:
-        """Return the profile of scaler's Ansible roles that the running hosts have, and that new hosts inherit."""
+        """Return the hardening profile (cis or legacy) that the running hosts have, and that new hosts inherit."""
         return setups.profile(self._running_setups)
 
     def addition_of(self, new: Sequence[Host]) -> Addition:
@@ -57,16 +59,19 @@ class RunningHosts:
 
         These settings are the names in serving certificates, the files of each component, and the quota of etcd.
         """
-        certificate_names = {}
-        for flag, shared_names in self._comparison.shared_names().items():
-            certificate_names[flag] = (*shared_names, *credentials.extra_sans(self._session.cluster, flag))
-        reference = self._running_setups[0]
-        files = {component: _compared_files(reference, component) for component in reference.found.processes}
-        quota = etcd_health.largest_quota(self._quotas.values())
-        if quota == QUOTA_BYTES:
-            # etcd's default needs no setting.
+        # A certificate is identified by the flag that names its file, such as --tls-cert-file.
+        sans_by_flag = {}
+        for flag, shared_sans in self._comparison.shared_names().items():
+            sans_by_flag[flag] = (*shared_sans, *credentials.extra_sans(self._session.cluster, flag))
+        first_setup = self._running_setups[0]
+        running_components = first_setup.found.processes
+        files = {component: _compared_files(first_setup, component) for component in running_components}
+        quota = etcd_health.largest_quota(self._etcd_quotas.values())
+        is_etcd_default = quota == QUOTA_BYTES
+        if is_etcd_default:
+            # With 0, no quota is configured.
             quota = 0
-        return Addition(hosts=new, group=self._group, names=certificate_names, files=files, quota=quota)
+        return Addition(hosts=new, group=self._group, names=sans_by_flag, files=files, quota=quota)
 
     def check(self, addition: Addition) -> list[str]:
         """Raise PreflightError if the settings of the running and the new hosts would differ; else return warnings."""
@@ -80,7 +85,7 @@ class RunningHosts:
             return differences
         if differences:
             raise _parity_error(differences, remedies, settings_to_keep)
-        return [*self._name_warnings(), *self._quota_warnings(addition.hosts)]
+        return [*self._missing_san_warnings(), *self._quota_warnings(addition.hosts)]
 
     def _describe_differences(self, planned: Sequence[Setup]) -> tuple[list[str], Remedies, list[str]]:
         """Return a line for each difference among running and ``planned`` hosts, the remedies, and the values to keep.
@@ -90,12 +95,13 @@ class RunningHosts:
         lines: list[str] = []
         remedies = Remedies(self._session.cluster)
         settings_to_keep = []
-        by_setting = self._find_differences(planned)
-        for component, setting in sorted(by_setting):
-            by_host_pair = by_setting[component, setting]
-            reference = self._choose_reference(component, setting, by_host_pair, planned)
+        differences_by_setting = self._find_differences(planned)
+        for component, setting in sorted(differences_by_setting):
+            differences_by_pair = differences_by_setting[component, setting]
+            reference = self._choose_reference(component, setting, differences_by_pair, planned)
             for setup in (*self._running_setups, *planned):
-                differences = by_host_pair.get((setup.host.name, reference.host.name))
+                host_pair = (setup.host.name, reference.host.name)
+                differences = differences_by_pair.get(host_pair)
                 if differences:
                     lines += map(str, differences)
                     remedies.add(setup, reference, component, setting)
@@ -109,19 +115,20 @@ class RunningHosts:
         """
         may_differ = self._session.cluster.settings.control_plane_may_differ
         comparison = Comparison([*self._running_and_lost_setups, *planned], may_differ)
-        by_setting: dict[tuple[str, str], _Differences] = {}
+        differences_by_setting: dict[tuple[str, str], _Differences] = {}
         for setup in (*self._running_setups, *planned):
             for running in self._running_setups:
                 if setup is running:
                     continue
                 host_pair = (setup.host.name, running.host.name)
                 for difference in comparison.differences(setup, running, new=setup.planned):
-                    by_host_pair = by_setting.setdefault((difference.component, difference.setting), {})
-                    by_host_pair.setdefault(host_pair, []).append(difference)
-        return by_setting
+                    setting_key = (difference.component, difference.setting)
+                    differences_by_pair = differences_by_setting.setdefault(setting_key, {})
+                    differences_by_pair.setdefault(host_pair, []).append(difference)
+        return differences_by_setting
 
     def _choose_reference(
-        self, component: str, setting: str, by_host_pair: _Differences, planned: Sequence[Setup]
+        self, component: str, setting: str, differences_by_pair: _Differences, planned: Sequence[Setup]
     ) -> Setup:
         """Return the running host whose value of ``setting`` is most likely the intended one."""
         from_templates = [setup.host.name for setup in planned if setup.from_variables]
@@ -130,34 +137,32 @@ class RunningHosts:
             """Prefer a host that has the setting, then a value that was set by hand, then the newest file."""
             is_set = setting in setup.settings(component)
             # A value that differs from the result of scaler's templates was set by hand.
-            is_set_by_hand = any((name, setup.host.name) in by_host_pair for name in from_templates)
+            is_set_by_hand = any((name, setup.host.name) in differences_by_pair for name in from_templates)
             paths = compare.compared_files(setup, component, setting)
             modified_times = [setup.found.files[path].modified for path in paths]
             return is_set, is_set_by_hand, max(modified_times, default=0)
 
         # A difference can have one direction only, like a name that a certificate lacks.
         # So only a host from which another one differs is a candidate.
-        candidate_names = {running_name for _, running_name in by_host_pair}
+        candidate_names = {running_name for _, running_name in differences_by_pair}
         candidates = [setup for setup in self._running_setups if setup.host.name in candidate_names]
         return max(candidates, key=rank)
 
-    def _name_warnings(self) -> Iterator[str]:
-        """Yield a warning for each serving certificate of a running host that lacks names which new hosts get."""
+    def _missing_san_warnings(self) -> Iterator[str]:
+        """Yield a warning for each serving certificate of a running host that lacks SANs which new hosts get."""
         cluster = self._session.cluster
-        cluster_names_by_flag = self._comparison.shared_names()
-        # A certificate may lack the names of load balancers, which can be newer than it, but not the endpoint's name.
-        optional_names: set[str] = set()
-        for balancer in cluster.loadbalancers:
-            optional_names.update(balancer.aliases)
-        optional_names.discard(cluster.settings.api_host)
+        # Only shared SANs are compared, not a host's own name or address.
+        sans_on_any_host = self._comparison.shared_names()
+        optional_sans = _optional_sans(cluster)
         for setup in self._running_setups:
-            host_names_by_flag = self._comparison.shared_names([setup])
+            sans_on_this_host = self._comparison.shared_names([setup])
             # A certificate is identified by the flag that names its file, such as --tls-cert-file.
             for flag, component in compare.SERVING.items():
-                expected = set(cluster_names_by_flag[flag]) - optional_names
+                expected = set(sans_on_any_host[flag]) - optional_sans
                 expected.update(credentials.extra_sans(cluster, flag))
-                missing = sorted(expected - set(host_names_by_flag[flag]))
-                if host_names_by_flag[flag] and missing:
+                present = set(sans_on_this_host[flag])
+                missing = sorted(expected - present)
+                if present and missing:
                     yield (
                         f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "
                         "which new hosts get"
@@ -165,16 +170,16 @@ class RunningHosts:
 
     def _quota_warnings(self, new: Sequence[Host]) -> Iterator[str]:
         """Yield a warning if the members have different quotas; raises PreflightError if a new one would have less."""
-        if not self._quotas:
+        if not self._etcd_quotas:
             return
         installer = self._session.installer.masters
-        quotas = dict(self._quotas)
+        quotas = dict(self._etcd_quotas)
         largest = etcd_health.largest_quota(quotas.values())
         for host in new:
             new_quota = installer.configured_quota(self._session.cluster, host) or largest
             # A negative quota means no limit, so "<" cannot compare quotas.
-            is_smaller = etcd_health.largest_quota([new_quota, largest]) != new_quota
-            if is_smaller:
+            larger_of_both = etcd_health.largest_quota([new_quota, largest])
+            if new_quota != larger_of_both:
                 raise PreflightError(
                     f"etcd {compare.QUOTA}: the running members have {largest}, {host.name} would get {new_quota}",
                     hint="remove quota-backend-bytes from etcd_config: a new member then gets the running members' "
@@ -202,6 +207,16 @@ def _compared_files(setup: Setup, component: str) -> frozenset[str]:
     for setting in setup.settings(component):
         paths.update(compare.compared_files(setup, component, setting))
     return frozenset(paths)
+
+
+def _optional_sans(cluster: Cluster) -> set[str]:
+    """Return the SANs that a serving certificate may lack: those of load balancers, which can be newer than it."""
+    sans: set[str] = set()
+    for balancer in cluster.loadbalancers:
+        sans.update(balancer.aliases)
+    # The name of the API endpoint is always required.
+    sans.discard(cluster.settings.api_host)
+    return sans
 
 
 def _parity_error(differences: Sequence[str], remedies: Remedies, settings_to_keep: Sequence[str]) -> PreflightError:

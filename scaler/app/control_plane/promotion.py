@@ -21,15 +21,18 @@ if TYPE_CHECKING:
 def must_be_possible(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> None:
     """Raise PreflightError if one of ``hosts`` is a worker and the cluster is adopted.
 
-    There, a new master copies a reference master, which has other node files than a worker, or is no node at all.
+    On an adopted cluster, a new master is a copy of an existing master. That master's node files differ from those
+    of a worker, or it is not a node at all.
     """
-    inventory_workers = {host.name for host in cluster.working()}
+    workers_without_masters = cluster.working()
+    inventory_workers = {host.name for host in workers_without_masters}
     workers = [
         host.name
         for host in hosts
         if host.name in inventory_workers or add_master.has_worker_node(host, cluster, state)
     ]
-    if workers and cluster.settings.masters_from_reference:
+    copies_existing_master = cluster.settings.masters_from_reference
+    if workers and copies_existing_master:
         raise PreflightError(
             f"{', '.join(workers)}: a worker of an adopted cluster cannot become a master while it is a node",
             hint=f"run the same command again after: scaler remove-node {' '.join(workers)}",
@@ -45,7 +48,7 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
     if not worker_names:
         return plan
     workers = [plan.host(name) for name in worker_names]
-    # Check that each host is the machine of its Node.
+    # Check that each host is the same machine as its Node, and get the IDs of both.
     identities = must_be_same(session, state, workers, group="workers")
     forecast = check_drain(session, state, worker_names, drain)
     warnings = [
