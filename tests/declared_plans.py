@@ -46,13 +46,13 @@ class Undeclared(set[str]):
 
 @pytest.fixture(autouse=True)
 def undeclared() -> Iterator[Undeclared]:
-    found, journalled = Undeclared(), Runner.journalled
+    found, run_with_journal = Undeclared(), Runner.run_with_journal
 
     def checking(runner: Runner, plan: AnyPlan, run: str, context: Any, observers: Any, *more: Any) -> Any:
         found.update(undeclared_parts(plan))
-        return journalled(runner, plan, run, context, [*observers, found], *more)
+        return run_with_journal(runner, plan, run, context, [*observers, found], *more)
 
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(Runner, "journalled", checking)
+        patched.setattr(Runner, "run_with_journal", checking)
         yield found
     assert not found, f"not declared in scaler/plan/catalog: {sorted(found)}"

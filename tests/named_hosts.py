@@ -39,7 +39,7 @@ def _named_by(plan: Any, cluster: Any) -> set[str]:
         names |= {
             *plan.candidates,
             *plan.file_sources.values(),
-            *(name for hosts, _ in plan_view.changed_hosts(plan, plan.steps, cluster) for name in hosts),
+            *(name for hosts, _ in plan_view.planned_edits(plan, plan.steps, cluster) for name in hosts),
         }
     return names
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _SECONDS = 5
 
 
-def named_members(cluster: Cluster) -> list[Host]:
+def nodes_without_ip(cluster: Cluster) -> list[Host]:
     """Return the masters and workers for which the inventory has no IP address."""
     nodes = (*cluster.masters, *cluster.workers)
     return [host for host in nodes if host.by_dns or host.unresolved]
@@ -28,7 +28,7 @@ def from_nodes(cluster: Cluster, kube: Kube) -> Cluster:
     """Return ``cluster``, in which each member that has only a DNS name has the address of its Node."""
     rows = node_rows(kube.within(_SECONDS))
     node_addresses = {name: row.internal_ip for name, row in rows.items() if row.internal_ip}
-    members = [host for host in named_members(cluster) if host.name in node_addresses]
+    members = [host for host in nodes_without_ip(cluster) if host.name in node_addresses]
     return cluster.with_hosts(host.at(node_addresses[host.name]) for host in members)
 
 

@@ -67,8 +67,8 @@ class ChangeReport(Protocol):
     digest: PlanDigest | None
     unexpected_plan: AnyPlan | None
     confirmed_plan: AnyPlan | None
-    installer: Update | None
-    committed: str
+    installer_update: Update | None
+    commit_id: str
     commit_error: ScalerError | None
 
     def say(self, message: str) -> None:
@@ -82,16 +82,16 @@ class Proposal(NamedTuple):
     """A checked plan, and the function that runs it, if there is anything to run or to record.
 
     ``actions`` counts in the digest of a plan that has no steps of its own, like a rollback.
-    ``show`` prints such a plan, in place of the default view.
-    ``update`` is the plan's effect on the installer that built the cluster.
+    ``custom_printer`` prints such a plan, in place of the default view.
+    ``installer_update`` is the plan's effect on the installer that built the cluster.
     """
 
     plan: AnyPlan
     run: Callable[[Sequence[Observer]], Outcome] | None
     needs_confirmation: bool = True
     actions: object = None
-    show: Callable[[], None] | None = None
-    update: Update | None = None
+    custom_printer: Callable[[], None] | None = None
+    installer_update: Update | None = None
 
 
 @dataclass
@@ -278,7 +278,7 @@ class Change:
         if plan.empty:
             proposal = Proposal(plan, run=None, needs_confirmation=False)
         else:
-            proposal = Proposal(plan, run=partial(session.run, plan), update=installer_update)
+            proposal = Proposal(plan, run=partial(session.run, plan), installer_update=installer_update)
         return self.confirm_and_run(session, proposal, installer_tracker, committer)
 
     def _check_plan(self, session: Runner, plan: AnyPlan, installer_tracker: Tracker | None) -> Update | None:
@@ -304,7 +304,7 @@ class Change:
         proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)
         if installer_tracker:
             try:
-                proposal = proposal._replace(update=installer_tracker.planned())
+                proposal = proposal._replace(installer_update=installer_tracker.planned())
             except InputError as e:
                 # No reason to leave a change incomplete: the lines for the installer are printed at the end.
                 self.report.warn(e.message)
@@ -373,7 +373,7 @@ class Change:
         self.check_digest(session, proposal)
         self._show_and_confirm(session, proposal)
         if self.options.plan_only:
-            self._report_planned_update(proposal.update)
+            self._report_planned_update(proposal.installer_update)
             return None
         observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
         observers.append(self.new_observer())
@@ -407,7 +407,7 @@ class Change:
 
     def _report_planned_update(self, update: Update | None) -> None:
         """Add the plan's effect on the installer that built the cluster to the result of --plan."""
-        self.report.installer = update
+        self.report.installer_update = update
         if update:
             # Not with warn(): the text was printed with the plan already.
             self.report.warnings.append(f"{update.name}: {update.text}")
@@ -417,10 +417,10 @@ class Change:
         update = installer_tracker.finish()
         if not update:
             return
-        earlier_update = self.report.installer
+        earlier_update = self.report.installer_update
         if earlier_update and self.first_plan:
             update = update.model_copy(update={"lines": earlier_update.lines + update.lines})
-        self.report.installer = update
+        self.report.installer_update = update
 
     def _commit(self, committer: Committer) -> None:
         """Commit the inventory; a failure is kept for the report, so that it does not hide the run's result."""
@@ -430,7 +430,7 @@ class Change:
             self.report.commit_error = e
             return
         if commit_id:
-            self.report.committed = commit_id
+            self.report.commit_id = commit_id
 
     def _repeat_if_stale(self, attempt: Callable[[], T]) -> T:
         """Call ``attempt``, and again if another run changed the cluster between its planning and its run."""
@@ -508,7 +508,7 @@ class Change:
         """Warn if the runs of other machines cannot be read, or if another run is changing the cluster now."""
         if session.has_api:
             _warn_of_shared_journals(self.report, session)
-        if other_run := session.other:
+        if other_run := session.other_run:
             description = other_run.describe(session.clock.now())
             self.report.warn(f"another run is changing cluster {session.name}: {description}")
 
@@ -522,7 +522,7 @@ def read_runs(report: ChangeReport, session: Runner) -> list[history.Run]:
 
 def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
     """Report, once, a problem with the journals that machines share through the cluster."""
-    shared_journals = session.shared
+    shared_journals = session.shared_journals
     if not shared_journals:
         return
     warning = shared_journals.warning

@@ -54,7 +54,7 @@ class ChangeView:
         """Return the hosts that are listed below the result."""
         return self.plan.hosts
 
-    def roles(self) -> Mapping[str, str] | None:
+    def host_remarks(self) -> Mapping[str, str] | None:
         """Return None for the default remarks after the listed hosts; a subclass can return its own, by host name."""
         return None
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from scaler.verify.dns_placement import DnsPlacement
 
 
-def add_to_join(session: Session, plan: Plan) -> Plan:
+def add_to_join_plan(session: Session, plan: Plan) -> Plan:
     """Return ``plan`` with a step for the cluster's DNS, if the DNS pods would run on one node at most.
 
     The step spreads a CoreDNS that scaler installed. For any other DNS, only a plan that adds masters gets the step,

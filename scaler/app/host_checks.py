@@ -61,7 +61,7 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
     Returns the names of the hosts whose load balancer files may have been edited by hand.
     """
     hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
-    hosts_to_prepare = prepare_hosts.planned(plan)
+    hosts_to_prepare = prepare_hosts.planned_preparations(plan)
     results = on_each(hosts, lambda host: _check_host(ssh, cluster, plan, host, prepare=host.name in hosts_to_prepare))
     failures = []
     edited_balancers = []

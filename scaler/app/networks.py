@@ -88,7 +88,7 @@ def inspect(
         proxy_task = pool.submit(survey.read_proxy, state, without)
         driver = cni.driver_for(settings.cni)
         cni_clients = clients(session)
-        configured_network = network(session, lost)
+        configured_network = read_pod_network(session, lost)
         pod_network = driver.examine(cni_clients, configured_network)
         proxy = proxy_task.result()
     mode_is_known = bool(proxy.mode or settings.kube_proxy_mode)
@@ -109,7 +109,7 @@ def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) 
     survey = _NodeSurvey(session)
     proxy = survey.query(hosts)
     if proxy and survey.answering_nodes:
-        return _with_profile_and_features(NetworkSnapshot(network(session), proxy), survey.answering_nodes)
+        return _with_profile_and_features(NetworkSnapshot(read_pod_network(session), proxy), survey.answering_nodes)
     return inspect(session, state)
 
 
@@ -140,7 +140,7 @@ def _unset_features(settings: Settings) -> tuple[str, ...]:
     return tuple(name for name in names if getattr(settings, name) is None)
 
 
-def network(session: Session, lost: Sequence[Host] = ()) -> Network:
+def read_pod_network(session: Session, lost: Sequence[Host] = ()) -> Network:
     """Read the pod network only; ``lost`` are etcd members that ``session.cluster`` omits."""
     return cni.driver_for(session.cluster.settings.cni).read(clients(session, lost))
 
@@ -154,7 +154,7 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState, lost:
     """Return the network if ``names`` is not empty; raises GuardError if it does not work without these nodes."""
     if not names:
         return Network()
-    driver, found = cni.driver_for(session.cluster.settings.cni), network(session, lost)
+    driver, found = cni.driver_for(session.cluster.settings.cni), read_pod_network(session, lost)
     if why := driver.may_leave(found, names, state.nodes):
         raise GuardError(
             why, hint=f"see {assets.page('reference/cni.md')} for what the remaining nodes need; nothing was changed"

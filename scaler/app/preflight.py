@@ -60,13 +60,13 @@ def inspect(  # noqa: PLR0913 - all but three are named
     ca: bytes,
     endpoints: Sequence[str],
     becomes: Group = "workers",
-    existing: Callable[[], NetworkSnapshot] = NetworkSnapshot,
+    read_network: Callable[[], NetworkSnapshot] = NetworkSnapshot,
     model: WorkerModel | None = None,
     leftovers: Sequence[str] = (),
 ) -> list[Finding]:
     """Probe ``hosts`` and return all findings about all of them, for the group that they join (``becomes``).
 
-    ``existing`` returns the state of the pod network and kube-proxy; it is called after the hosts were probed.
+    ``read_network`` returns the state of the pod network and kube-proxy; it is called after the hosts were probed.
     ``leftovers`` are further paths at which to search for the files of an earlier installation.
     """
 
@@ -81,7 +81,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
     with Threads(node_samples.PER_HOST * len(hosts), wait_on_exit=False) as pool:
         samples = node_samples.NodeSamples(pool, session.ssh, sample_nodes, resolv_confs)
         results = on_each(hosts, probe_host)
-        network_snapshot = existing()
+        network_snapshot = read_network()
         samples.wait()
     probed, findings = _split_results(hosts, results)
     probed_hosts = [host for host in hosts if host.name in probed]

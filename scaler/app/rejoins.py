@@ -140,7 +140,7 @@ class RejoinFinder:
     @cached_property
     def _uses_node_cidrs(self) -> bool:
         """Return whether the CNI takes the addresses of pods from the pod CIDRs of their Node."""
-        return are_from_node_cidrs(self.session.cluster.settings, networks.network(self.session))
+        return are_from_node_cidrs(self.session.cluster.settings, networks.read_pod_network(self.session))
 
     def _used_cidrs(self, installed: InstalledNode) -> list[str]:
         """Return the pod CIDRs that the host uses, first those that its running pods have."""

@@ -91,7 +91,7 @@ class Session(Runner):
         self.cluster = cluster
         endpoint.pin_cluster(cluster)
         self.routes.add(cluster.hosts().values())
-        if addresses.named_members(cluster):
+        if addresses.nodes_without_ip(cluster):
             # Without the API, the answers of DNS stay; every change compares them with etcd's members or the Nodes.
             with suppress(ScalerError):
                 self.cluster = addresses.from_nodes(cluster, self.kube)
@@ -225,7 +225,7 @@ class Session(Runner):
         """Return ``plan`` with the load balancers that are down, and with further ``warnings``."""
         return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": self.skipped_balancers})
 
-    def with_balancers(self, plan: Plan) -> Plan:
+    def with_checked_balancers(self, plan: Plan) -> Plan:
         """Check the load balancers that ``plan`` uses.
 
         Returns the plan with the warnings about them, the files to edit on them, and the names of those that are down.
@@ -292,7 +292,7 @@ class Session(Runner):
         ``begun`` has the steps of each host; ``keeps`` has the reason for each host that is not rolled back.
         """
         run = new_run_id(self.clock.now())
-        return self.journalled(plan, run, context, observers, lambda engine: engine.roll_back(plan, begun, keeps))
+        return self.run_with_journal(plan, run, context, observers, lambda engine: engine.roll_back(plan, begun, keeps))
 
 
 def read_any(name: str) -> Cluster | CloudCluster:

@@ -228,7 +228,7 @@ def _read_facts(
         own = {name: node.spec.pod_cidrs for name, node in existing.items()}
         return facts._replace(pod_networks=own)
     # Use the address pools of the network itself, which may differ from the inventory.
-    return facts._replace(pod_networks=dict.fromkeys(existing, networks.network(session).cidrs))
+    return facts._replace(pod_networks=dict.fromkeys(existing, networks.read_pod_network(session).cidrs))
 
 
 def _not_ready(node: Node, chosen: Sequence[Check]) -> NodeResult:

@@ -153,7 +153,7 @@ def approve_requests(
                 hosts = tuple(host for name, host in session.cluster.hosts().items() if name in found.matching)
                 wanted = AnyPlan(change="certs approve", cluster=session.name, hosts=hosts, steps=())
                 show = partial(requests_view.show, found, plan_only=True, verbose=verbose)
-                command.change.check_digest(session, Proposal(wanted, None, bool(hosts), show=show))
+                command.change.check_digest(session, Proposal(wanted, None, bool(hosts), custom_printer=show))
 
             found = serving.approve(session, plan_only=flags.plan, check=check)
         show = partial(requests_view.show, found, plan_only=flags.plan, verbose=verbose)

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import ClusterFlags, Format, seconds_of
+from scaler.cli.options import ClusterFlags, Format, duration_parser
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -40,7 +40,7 @@ Outside = Annotated[
 Timeout = Annotated[
     float | None,
     typer.Option(
-        parser=seconds_of(30),
+        parser=duration_parser(30),
         metavar="DURATION",
         help="Timeout for one batch of nodes: 90, 5m; at least 30 s.",
         show_default="180 * timeout_factor",

@@ -233,7 +233,7 @@ class NewHostFlags:
         return connection
 
 
-def seconds_of(least: int) -> Callable[[str], float]:
+def duration_parser(least: int) -> Callable[[str], float]:
     """Return a parser that converts a duration like 5m, or a plain number, to seconds.
 
     The parser raises BadParameter for any other text, and for fewer than ``least`` seconds.

@@ -130,14 +130,14 @@ class ChangeCommand:
 
         if self.flags.output is not Output.text:
             return
-        custom_printer = proposal.show
+        custom_printer = proposal.custom_printer
         if custom_printer:
             custom_printer()
         else:
             plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
-        installer_update = proposal.update
+        installer_update = proposal.installer_update
         if installer_update:
-            advice = hints.for_cluster(installer_update.text)
+            advice = hints.add_cluster_option(installer_update.text)
             typer.secho(f"warning: {installer_update.name}: {advice}", fg="yellow")
 
     def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
@@ -146,7 +146,7 @@ class ChangeCommand:
 
         plan_only = self.flags.plan
         error = None if plan_only else outcome.error(run, refused)
-        earliest_expiry = renewal_notice.first_end(cluster, run)
+        earliest_expiry = renewal_notice.earliest_expiry(cluster, run)
         data = outcome.data(plan, run, refused)
         if earliest_expiry:
             data["renew_before"] = earliest_expiry.isoformat()

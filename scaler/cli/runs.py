@@ -211,7 +211,7 @@ def _roll_back_hosts(command: ChangeCommand, name: str, session: Session, all_ru
         run=partial(roll_back, session, prepared),
         needs_confirmation=bool(prepared.rolled_back),
         actions={"undo": prepared.begun, "keep": set(prepared.keeps)},
-        show=partial(plan_view.show_rollback, prepared, session.cluster, verbose=command.flags.verbose),
+        custom_printer=partial(plan_view.show_rollback, prepared, session.cluster, verbose=command.flags.verbose),
     )
     tracker, committer = command.change.check_inventory(session, prepared.plan)
     outcome = command.change.confirm_and_run(session, proposal, tracker, committer)
@@ -241,7 +241,7 @@ def abandon(*, run: Run, flags: Annotated[BasicChangeFlags, Without("verbose")])
                 ready.plan,
                 partial(use_case.abandon, session, ready),
                 actions={"hosts": set(ready.later), "cordoned": ready.cordoned},
-                show=partial(runs_view.show_abandonment, ready),
+                custom_printer=partial(runs_view.show_abandonment, ready),
             )
             outcome = command.change.confirm_and_run(session, proposal)
             for warning in outcome.warnings if outcome else ():

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from scaler.cli.options import ClusterFlags, seconds_of
+from scaler.cli.options import ClusterFlags, duration_parser
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -63,7 +63,7 @@ def status(
     every: Annotated[
         float,
         typer.Option(
-            parser=seconds_of(1), metavar="DURATION", help="Time between checks of --watch and --wait: 10, 1m."
+            parser=duration_parser(1), metavar="DURATION", help="Time between checks of --watch and --wait: 10, 1m."
         ),
     ] = 5,
     flags: ClusterFlags,

@@ -47,10 +47,10 @@ class Run:
 
     ``first``, ``last`` and ``end`` are its first event without the plan, its last one, and the one with its result.
     ``begun``, ``completed`` and ``undoing`` are the steps that were started, that succeeded, and whose undo was
-    started, by host. ``failed`` are the hosts that failed, ``left`` those on which a step was not undone, both with the
+    started, by host. ``failed`` are the hosts that failed, ``not_undone`` those that keep a step, both with the
     reason. ``never_started`` means that the process ended before any event. ``is_copy`` marks a journal that was read
     from the cluster, where anyone who may write Secrets can have changed it. ``shared_sort_time`` is from its entry
-    in the index of shared journals, like ``settled``. ``count`` is the number of its events.
+    in the index of shared journals, like ``is_finished_by_later_run``. ``count`` is the number of its events.
     """
 
     path: Path
@@ -59,7 +59,7 @@ class Run:
     never_started: bool = False
     is_copy: bool = False
     shared_sort_time: datetime | None = None
-    settled: bool = False
+    is_finished_by_later_run: bool = False
     count: int = 0
     change: str = "?"
     kind: ChangeEntry = UNKNOWN
@@ -71,7 +71,7 @@ class Run:
     completed: dict[str, list[str]] = field(default_factory=dict)
     undoing: dict[str, list[str]] = field(default_factory=dict)
     failed: dict[str, str] = field(default_factory=dict)
-    left: dict[str, str] = field(default_factory=dict)
+    not_undone: dict[str, str] = field(default_factory=dict)
     undone: set[str] = field(default_factory=set)
 
     def add(self, event: Event) -> None:
@@ -91,7 +91,7 @@ class Run:
             self.failed |= dict.fromkeys(event.hosts, event.message)
         elif event.kind == "host-left":
             # The hosts are left as they are, without a complete rollback.
-            self.left |= dict.fromkeys(event.hosts, event.message)
+            self.not_undone |= dict.fromkeys(event.hosts, event.message)
         elif event.kind == "host-undone":
             self.undone.update(event.hosts)
         elif event.kind == "run-ended":
@@ -253,7 +253,7 @@ class Run:
         """Return whether the host failed, and none of the steps that were started there needs an undo."""
         if self.plan is None or self.plan.on_failure == "stop":
             return False
-        if name not in self.failed or name in self.left:
+        if name not in self.failed or name in self.not_undone:
             return False
         known_steps = [step for step in self.begun[name] if step in STEPS]
         return not has_undo(known_steps)
@@ -361,7 +361,7 @@ def _apply_index_entry(run: Run, entry: IndexEntry) -> None:
     A journal that was downloaded from the cluster also gets its running state and its read error from the entry.
     """
     run.shared_sort_time = entry.order
-    run.settled = entry.settled
+    run.is_finished_by_later_run = entry.settled
     if not run.is_copy:
         return
     has_ended = run.end is not None
@@ -499,7 +499,7 @@ def _apply_host_result(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, 
     elif not is_in_plan or host in run.finished:
         _remove_completed_runs(chain, plan.kind)
     elif run.running or host in run.incomplete:
-        if not run.settled:
+        if not run.is_finished_by_later_run:
             chain.append(run)
     else:
         # The run failed, and left none of its own steps on the host.
@@ -605,7 +605,7 @@ class EarlierRuns:
             names[host] = tuple(run.name for run in chain)
         return names
 
-    def committed(self) -> dict[str, str]:
+    def reasons_not_to_undo(self) -> dict[str, str]:
         """Return, by host, why the steps of the earlier runs must not be undone; other hosts are left out."""
         reasons = {host: self._reason_not_to_undo(host) for host in self.runs}
         return {host: why for host, why in reasons.items() if why}
@@ -749,7 +749,7 @@ class History:
 
     def incomplete_hosts(self, run: Run) -> set[str]:
         """Return the hosts that are incomplete now, and that ``run`` is responsible for."""
-        if run.running or run.settled:
+        if run.running or run.is_finished_by_later_run:
             return set()
         if run.plan is None:
             if run.status == "done":
@@ -778,7 +778,7 @@ class History:
         """
         hosts_are_unknown = run.plan is None and not run.hosts and not run.never_started
         if hosts_are_unknown:
-            return run.status not in {"done", "running"} and not run.settled
+            return run.status not in {"done", "running"} and not run.is_finished_by_later_run
         return bool(self.incomplete_hosts(run))
 
     def unfinished(self) -> list[Run]:

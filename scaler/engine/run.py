@@ -82,7 +82,7 @@ class Engine:
         self._errors_by_host: dict[str, ScalerError] = {}
         self._begun_steps: list[StepSpec] = []
         self._earlier_runs = before or EarlierRuns()
-        self._why_irreversible_by_host = self._earlier_runs.committed()
+        self._why_irreversible_by_host = self._earlier_runs.reasons_not_to_undo()
         # The hosts that passed an irreversible step in this run.
         self._newly_irreversible_hosts: set[str] = set()
         # The hosts that get no further steps because another host failed.

@@ -49,8 +49,8 @@ class Runner(Protocol):
     cluster: Any
     clock: Clock
     lease_version_at_planning: str | None = None
-    other: Held | None = None
-    shared: SharedJournals | None = None
+    other_run: Held | None = None
+    shared_journals: SharedJournals | None = None
 
     @property
     def name(self) -> str:
@@ -72,13 +72,13 @@ class Runner(Protocol):
         try:
             lease = leases.read(self.kube)
             self.lease_version_at_planning = lease.version
-            self.other = None
+            self.other_run = None
             if lease.held and not self._has_ended(lease.held):
-                self.other = lease.held
+                self.other_run = lease.held
         except ScalerError as e:
             # Planning itself reports an API that does not answer.
             self.lease_version_at_planning = _UNKNOWN_LEASE_VERSION
-            self.shared = download.SharedJournals(error=e)
+            self.shared_journals = download.SharedJournals(error=e)
         else:
             self.download_journals(newest=newest)
 
@@ -93,10 +93,10 @@ class Runner(Protocol):
         The result is also kept in ``shared_journals``. A failure is returned as the result's ``error``.
         """
         try:
-            self.shared = download.download(self.kube, self.clock, self.name, newest=newest)
+            self.shared_journals = download.download(self.kube, self.clock, self.name, newest=newest)
         except ScalerError as e:
-            self.shared = download.SharedJournals(error=e)
-        return self.shared
+            self.shared_journals = download.SharedJournals(error=e)
+        return self.shared_journals
 
     def all_runs(self) -> list[history.Run]:
         """Return all runs of all machines, oldest first; ``shared_journals`` has the reason if some may be missing."""
@@ -122,9 +122,9 @@ class Runner(Protocol):
         past_runs = [] if changes_cloud_pools else history.runs(self.name)
         continued_runs = history.earlier_runs(plan, past_runs)
         continued_runs.restore_into(context)
-        return self.journalled(plan, run, context, observers, Engine.run, continued_runs)
+        return self.run_with_journal(plan, run, context, observers, Engine.run, continued_runs)
 
-    def journalled(
+    def run_with_journal(
         self,
         plan: AnyPlan,
         run: str,
@@ -147,7 +147,7 @@ class Runner(Protocol):
             with self._holding_lease(plan, run, context, observers):
                 # Store the cluster's identity, so that the run cannot be continued in another cluster.
                 run_clusters.record(self.cluster, run)
-                uploader = Uploader(self.name, context, journal, self.shared)
+                uploader = Uploader(self.name, context, journal, self.shared_journals)
                 engine = Engine(context, [journal, uploader, *observers], interrupts, run=run, before=before)
                 try:
                     outcome = act(engine)

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 __all__ = ["Failures", "FixedDescription", "NoUndo", "Step", "StepContext"]
 
 # How often a playbook runs on a host that is lost: one that is shutting down may respond once more and be lost again.
-PLAYS = 3
+PLAYBOOK_ATTEMPTS = 3
 
 
 @dataclass(kw_only=True)
@@ -145,7 +145,7 @@ def must_run(context: StepContext, host: Host, argv: Sequence[str], *, failed: s
     return result.out
 
 
-def without(hosts: Iterable[Host], names: Container[str]) -> list[Host]:
+def hosts_except(hosts: Iterable[Host], names: Container[str]) -> list[Host]:
     """Return the ``hosts`` whose name is not in ``names``, which may also be a mapping by host name."""
     return [host for host in hosts if host.name not in names]
 
@@ -172,7 +172,7 @@ def run_playbook(
     }
     variables = _play_variables(context)
     failures: Failures = {}
-    for _ in range(PLAYS):
+    for _ in range(PLAYBOOK_ATTEMPTS):
         host_runs = context.playbooks.run(
             playbook,
             pending,

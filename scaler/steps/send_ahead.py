@@ -34,17 +34,17 @@ if TYPE_CHECKING:
 SEND_LOCKS = RunState[dict[str, str]](lambda _: {})
 
 
-def start(context: StepContext, hosts: Sequence[Host], list_files: ListFiles, *, of_node: bool = True) -> None:
+def start(context: StepContext, hosts: Sequence[Host], list_files: ListFiles, *, are_node_files: bool = True) -> None:
     """Start to send ``list_files(host)`` to each host in the background, in one thread per architecture.
 
     Each thread holds a lock file until it ends; a host that already has such a lock is skipped.
-    ``of_node`` is true for a node's binaries and images, which can be copied from a running worker.
+    ``are_node_files`` is true for a node's binaries and images, which can be copied from a running worker.
     """
 
     def send_and_unlock(targets: Sequence[Host], arch: str, lock_descriptor: int) -> None:
         # Closing the file releases the lock for which the installation waits.
         with os.fdopen(lock_descriptor):
-            error = catch_error(lambda: _send(context, targets, arch, list_files, are_node_files=of_node))
+            error = catch_error(lambda: _send(context, targets, arch, list_files, are_node_files=are_node_files))
             if error:
                 context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
 
@@ -110,11 +110,11 @@ def install(
         lock_path = context[SEND_LOCKS].get(host.name, "")
         host_variables[host.name] = variables[host.name] | {"scaler_sending": lock_path}
     failures = run_playbook(context, playbook, group, hosts, host_variables)
-    finish(context, hosts)
+    wait_for_transfers(context, hosts)
     return failures
 
 
-def finish(context: StepContext, hosts: Iterable[Host]) -> None:
+def wait_for_transfers(context: StepContext, hosts: Iterable[Host]) -> None:
     """Wait until nothing is being sent to ``hosts``."""
     for host in hosts:
         # A transfer holds its lock file until it ends. The path is empty for a host without a transfer.
@@ -124,7 +124,7 @@ def finish(context: StepContext, hosts: Iterable[Host]) -> None:
 
 def undo(context: StepContext, host: Host) -> None:
     """Delete what this run, or an earlier one, has sent to ``host``."""
-    finish(context, [host])
+    wait_for_transfers(context, [host])
     try:
         result = host_script.run_change(context.ssh, host, "files.remove_directory", {"path": SENT_AHEAD})
         why = host_script.cause(result) if result.status else ""

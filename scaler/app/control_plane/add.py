@@ -43,7 +43,7 @@ def plan_masters(
     plan = plan_new_masters(session, hosts, allow_even=allow_even, progress=progress, drain=drain)
     plan = etcd_clients.add_to_plan(session, plan)
     # Check the load balancers, and add their warnings and the files to edit to the plan.
-    return session.with_balancers(plan)
+    return session.with_checked_balancers(plan)
 
 
 def plan_new_masters(
@@ -78,7 +78,7 @@ def plan_new_masters(
         addresses=endpoint_addresses,
         rejoins=snapshot.rejoins,
     )
-    plan = dns_spread.add_to_join(session, plan)
+    plan = dns_spread.add_to_join_plan(session, plan)
     plan = promotion.add_to_plan(session, snapshot.state, plan, drain or Drain())
     plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)
     plan = preflight.with_preparation(session, plan, snapshot.findings)
@@ -121,7 +121,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     plan = preflight.with_fence(session, plan)
     plan = etcd_clients.add_to_plan(session, plan)
     # Check the load balancers, and add their warnings and the files to edit to the plan.
-    return session.with_balancers(plan)
+    return session.with_checked_balancers(plan)
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -81,7 +81,7 @@ def inspect(
             session.etcd,
             session.clock,
             members_added_by_scaler,
-            going=leaving_peer_urls or None,
+            leaving_urls=leaving_peer_urls or None,
         )
         needed_binaries = session.installer.masters.store_binaries(cluster.settings, hosts, becomes)
         binaries_task = pool.submit(session.store.verify, needed_binaries, progress)
@@ -246,7 +246,7 @@ def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lo
     query_balancers_on_workers = not etcd_runs_on_masters
     with balancer_checks.as_preflight_error():
         # With ``configured``, a backend counts even while it is down.
-        return membership.inspect(context, everywhere=query_balancers_on_workers, configured=True)
+        return membership.inspect(context, query_workers=query_balancers_on_workers, include_down_backends=True)
 
 
 def _without_nodes(state: ClusterState, names: Collection[str]) -> ClusterState:
@@ -273,7 +273,7 @@ def _run_preflight(
         ca=kubeconfig.read(cluster.settings.admin_kubeconfig).ca,
         endpoints=api_servers,
         becomes=addition.group,
-        existing=lambda: network,
+        read_network=lambda: network,
         model=node_model,
         leftovers=paths_that_must_not_exist,
     )

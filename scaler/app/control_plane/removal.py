@@ -213,7 +213,7 @@ def _wait_for_etcd(
     going = [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.own_etcd else []
     try:
         return etcd_health.wait_until_stable(
-            session.etcd, session.clock, session.own_members(), hold=hold, going=going, timeout=timeout
+            session.etcd, session.clock, session.own_members(), hold=hold, leaving_urls=going, timeout=timeout
         )
     except etcd_health.UnstableError as e:
         if e.reason not in {etcd_health.Reason.UNKNOWN, etcd_health.Reason.NO_QUORUM}:
@@ -255,7 +255,7 @@ def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, d
     names = tuple(host.name for host in hosts) if dead else ()
     context = session.context_for_planning(REMOVE_COMMANDS[group], hosts, adds_to=group, dead=names)
     with balancer_checks.as_preflight_error():
-        return membership.inspect(context, everywhere=False, configured=True)
+        return membership.inspect(context, query_workers=False, include_down_backends=True)
 
 
 def _must_be_absent(

@@ -28,7 +28,7 @@ def plan_masters(
     """Inspect the cluster and the masters to remove, and return the plan; nothing is changed."""
     leaving = removal.inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress)
     plan = remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even)
-    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
+    return session.with_checked_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -55,7 +55,7 @@ def plan_members(
         )
     leaving = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
     plan = remove_etcd.plan(cluster, leaving, allow_even=allow_even)
-    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
+    return session.with_checked_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -44,7 +44,7 @@ def plan_repair(session: Session, group: Group, hosts: Sequence[Host], progress:
     context = session.context_for_planning(change)
     unready = _find_unready_api_servers(context)
     with balancer_checks.as_preflight_error():
-        table = membership.inspect(context, everywhere=False, configured=True)
+        table = membership.inspect(context, query_workers=False, include_down_backends=True)
         if group == "masters":
             nodes_plan = _plan_nodes_before_removal(session, table, hosts, progress)
             if nodes_plan:

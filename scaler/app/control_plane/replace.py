@@ -58,7 +58,7 @@ def prepare(
             e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
         raise
     plan = replace_master.plan(cluster, removed, added)
-    return session.with_balancers(etcd_clients.add_to_plan(session, plan))
+    return session.with_checked_balancers(etcd_clients.add_to_plan(session, plan))
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

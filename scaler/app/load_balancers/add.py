@@ -16,7 +16,7 @@ from scaler.model import backend_lines, edited_files
 from scaler.plan.endpoint import find_owner, redundant_endpoint_hint
 from scaler.plan.recipes import load_balancers
 from scaler.plan.refused import must_be_possible
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -40,7 +40,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
             hint=redundant_endpoint_hint(cluster),
         )
     present = [name for name, ok in on_each(members, lambda host: _is_current(session, host)).items() if ok is True]
-    plan = load_balancers.addition(cluster, without(hosts, present), present)
+    plan = load_balancers.addition(cluster, hosts_except(hosts, present), present)
     if plan.empty:
         return plan
     # All present load balancers may be lost.
@@ -62,7 +62,7 @@ def _is_current(session: Session, host: Host) -> bool:
         return cluster.settings.api_port in facts.ports
     if not {program, *facts.balancers} <= set(facts.running):
         return False
-    peers = {each.address for each in without(cluster.loadbalancers, [host.name]) if cluster.settings.vip}
+    peers = {each.address for each in hosts_except(cluster.loadbalancers, [host.name]) if cluster.settings.vip}
     known = {alias: master.address for master in cluster.masters for alias in master.aliases}
     backends = backend_lines.backends(facts.files[program], known, edited_files.SECTION)
     return set(backends) == set(known.values()) and peers <= set(edited_files.peers(facts.files.get("keepalived", "")))

@@ -18,7 +18,7 @@ from scaler.plan.endpoint import find_owner, redundant_endpoint_hint, single_poi
 from scaler.plan.recipes import load_balancers, member_lists
 from scaler.plan.refused import must_be_possible
 from scaler.preflight.balancers import BY_HAND, why_foreign
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 from scaler.steps.load_balancers.backends import clients, driver_of
 from scaler.steps.load_balancers.install import validate_balancers
 from scaler.steps.load_balancers.takeover import must_have_no_clients
@@ -40,7 +40,7 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
     cluster = session.cluster
     must_be_possible(cluster, "remove-loadbalancer")
     named = {host.name: host for name in names if (host := cluster.host_named(name))}
-    target = cluster.model_copy(update={"loadbalancers": tuple(without(cluster.loadbalancers, named))})
+    target = cluster.model_copy(update={"loadbalancers": tuple(hosts_except(cluster.loadbalancers, named))})
     members = [host for host in named.values() if host in cluster.loadbalancers]
     _must_keep_endpoint(target, members)
     progress("reading the load balancers")
@@ -102,7 +102,7 @@ def _read_leaving(session: Session, hosts: Sequence[Host], *, dead: bool) -> dic
 def _check_remaining(session: Session, target: Cluster, plan: Plan) -> bool:
     """Refuse ``plan`` unless the other load balancers can take all clients; return whether they all are scaler's."""
     facts, context = read_hosts(session, target, plan), session.context(plan)
-    hosts, vip = without(target.loadbalancers, session.balancers_down), target.settings.vip
+    hosts, vip = hosts_except(target.loadbalancers, session.balancers_down), target.settings.vip
     for host in hosts:
         why = driver_of(context).probe(clients(context), lb.Balancer(host.name, host))
         if why or (vip and facts[host.name].installed and "keepalived" not in facts[host.name].running):

@@ -76,7 +76,7 @@ def abandon(session: Runner, prepared: Abandonment, observers: Iterable[Observer
         context.kube.annotate(prepared.cordoned, {LEAVING_ANNOTATION: None})
         return engine.run()
 
-    return session.journalled(prepared.plan, run, context, observers, act)
+    return session.run_with_journal(prepared.plan, run, context, observers, act)
 
 
 def _must_leave_no_member(session: Session, run: Run, plan: Plan, busy: Collection[str]) -> None:

@@ -95,7 +95,7 @@ def _find_outdated(session: Session) -> OutdatedInventoryError | None:
 
 def _shared_journals(session: Session) -> list[StoredJournal]:
     """Return the journals that the cluster had when planning began, oldest first."""
-    return list(session.shared.stored.values()) if session.shared else []
+    return list(session.shared_journals.stored.values()) if session.shared_journals else []
 
 
 def _outdated_endpoint_error(session: Session, planned: str = "") -> OutdatedInventoryError | None:

@@ -72,7 +72,7 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         if any(other.name == later[-1] for other in history.unfinished(all_runs)):
             hint += f"; then continue that run: scaler runs resume {later[-1]}"
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=hint)
-    session.prepare |= bool(prepare_hosts.planned(intended))
+    session.prepare |= bool(prepare_hosts.planned_preparations(intended))
     if not intended.kind.replan:
         raise InputError(
             f"{intended.change} cannot be resumed",

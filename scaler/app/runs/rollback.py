@@ -204,7 +204,7 @@ def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:
 def _depended_on(context: StepContext) -> dict[str, str]:
     """Return the hosts that are voting members of etcd, or backends of a load balancer."""
     reasons: dict[str, str] = {}
-    for row in membership.inspect(context, configured=True).rows:
+    for row in membership.inspect(context, include_down_backends=True).rows:
         if row.kind is RowKind.VOTERS:
             reasons |= dict.fromkeys(row.hosts, "it is a voting member of etcd, which is never removed automatically")
         elif row.kind is RowKind.BACKENDS:

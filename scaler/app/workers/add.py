@@ -45,7 +45,7 @@ def prepare(
     session.require_local_files()
     cluster = session.cluster
     # For a member that has only a DNS name, take the session's copy of the host: it has the address of the Node.
-    resolved_members = {host.name: host for host in addresses.named_members(cluster)}
+    resolved_members = {host.name: host for host in addresses.nodes_without_ip(cluster)}
     hosts = [resolved_members.get(host.name, host) for host in hosts]
     progress(f"reading cluster {cluster.name}")
     state = kube.inspect(session.kube)
@@ -94,7 +94,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
         to_boot=to_boot,
         rejoins=rejoins,
     )
-    plan = dns_spread.add_to_join(session, plan)
+    plan = dns_spread.add_to_join_plan(session, plan)
     plan = file_sources.add_to_plan(session.cluster, state, plan)
     plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
     saved_labels_and_taints = kept_marks.read(session.kube, joining)

@@ -40,7 +40,7 @@ class Examination(NamedTuple):
     host_states: Mapping[str, NodeState]
     findings: tuple[Finding, ...]
     network: NetworkSnapshot = NetworkSnapshot()
-    build: NodeBuild = add_node.TEMPLATES
+    build: NodeBuild = add_node.BUILD_FROM_TEMPLATES
     off: frozenset[str] = frozenset()
     silent: frozenset[str] = frozenset()
     rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS
@@ -145,7 +145,7 @@ def _probe(
         state,
         ca=kubeconfig.read(settings.admin_kubeconfig).ca,
         endpoints=[settings.api_endpoint, *api_servers],
-        existing=wait_for_network,
+        read_network=wait_for_network,
         model=model,
     )
     findings, silent = _with_power_findings(findings, power_readings)

@@ -30,7 +30,7 @@ def data(found: Adopted) -> dict[str, Any]:
         "commands": {
             each.name: {
                 "works": each.supported,
-                "why": hints.for_cluster(each.why),
+                "why": hints.add_cluster_option(each.why),
                 "obstacles": [dict(o) for o in each.obstacles],
             }
             for each in found.commands

@@ -98,7 +98,7 @@ def err() -> Console:
 
 def paragraph(console: Console, message: str, style: str = "") -> None:
     """Print ``message``, after adding the user's cluster to each scaler command that it suggests."""
-    console.print(hints.for_cluster(message), style=style)
+    console.print(hints.add_cluster_option(message), style=style)
 
 
 def text(screen: RenderableType) -> str:

@@ -59,7 +59,7 @@ def commands(text: str) -> Iterator[re.Match[str]]:
     return re.finditer(program_pattern + arguments_pattern, text)
 
 
-def for_cluster(text: str) -> str:
+def add_cluster_option(text: str) -> str:
     """Return ``text`` with the user's cluster in each command of scaler that needs one and names none."""
     cluster = _given_cluster()
     if not cluster:
@@ -99,7 +99,7 @@ def in_data(value: Any, *, key: str = "") -> Any:  # noqa: ANN401 - any JSON val
     if isinstance(value, list | tuple):
         return [in_data(item, key=key) for item in value]
     if isinstance(value, str) and is_hint:
-        return for_cluster(value)
+        return add_cluster_option(value)
     return value
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from rich.text import Text
 
 from scaler.cli.output.console import out
-from scaler.cli.output.hints import for_cluster
+from scaler.cli.output.hints import add_cluster_option
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -46,7 +46,7 @@ def _lines(report: LintReport) -> Iterator[Text]:
             for finding in sorted(found, key=lambda f: (not report.now(f), not f.error, f.file, f.line)):
                 yield from _finding(report, finding)
     for host, why in report.away.items():
-        yield Text.assemble((f"{host} ", "bold"), (f"not read: {for_cluster(why)}", "yellow"))
+        yield Text.assemble((f"{host} ", "bold"), (f"not read: {add_cluster_option(why)}", "yellow"))
     checked = sum(map(len, report.judged.values()))
     yield Text(f"{_count(checked, 'component')}, {_count(len(report.findings), 'finding')}")
 
@@ -61,4 +61,4 @@ def _finding(report: LintReport, finding: LintFinding) -> Iterator[Text]:
     where = f"{finding.file}:{finding.line}" if finding.line else finding.file
     yield Text.assemble((f"  {mark} ", style), f"{where}: ", (f"{when}{finding.message}", style))
     if finding.instead:
-        yield Text(f"      instead: {for_cluster(finding.instead)}")
+        yield Text(f"      instead: {add_cluster_option(finding.instead)}")

@@ -10,7 +10,7 @@ from rich.text import Text
 from scaler.cli.output import outcome as outcome_view
 from scaler.cli.output import replacement_view
 from scaler.cli.output.console import lines, out
-from scaler.cli.output.hints import for_cluster
+from scaler.cli.output.hints import add_cluster_option
 from scaler.errors import CloudError, PartialError, ScalerError, StillGoingError
 
 if TYPE_CHECKING:
@@ -149,6 +149,6 @@ def _parts(status: CloudStatus, problems: Sequence[Problem]) -> Iterator[Rendera
         yield _line(f"lock: {status.lock.sentence}")
     for problem in problems:
         yield _line(f"{'!' if problem.warning else '✗'} {problem.message}", "yellow" if problem.warning else "red")
-        yield _line(f"  next: {for_cluster(problem.next)}")
+        yield _line(f"  next: {add_cluster_option(problem.next)}")
     if not problems:
         yield _line("healthy", "bold green")

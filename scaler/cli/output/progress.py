@@ -8,7 +8,7 @@ from rich.text import Text
 
 from scaler import steps
 from scaler.cli.output.console import paragraph
-from scaler.cli.output.hints import for_cluster
+from scaler.cli.output.hints import add_cluster_option
 from scaler.cli.output.report import Output
 from scaler.model.summaries import FEW, by_host, host_list, shown
 
@@ -61,7 +61,7 @@ class ProgressPrinter:
     def on_event(self, event: Event) -> None:
         """Print one event."""
         if self._report.output is Output.jsonl:
-            event = event.model_copy(update={"message": for_cluster(event.message)})
+            event = event.model_copy(update={"message": add_cluster_option(event.message)})
             self._report.line(event.model_dump(mode="json", exclude_defaults=True))
         elif self._report.output is Output.text:
             self._print(event)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app.certs import last_seen
 from scaler.cli.output.console import out, paragraph
-from scaler.cli.output.hints import for_cluster
+from scaler.cli.output.hints import add_cluster_option
 from scaler.gateways.kube import kubeconfig
 from scaler.install.workers import CERTIFICATES_END
 from scaler.pki import bundles
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
-def first_end(cluster: Cluster, outcome: Outcome | None) -> datetime | None:
+def earliest_expiry(cluster: Cluster, outcome: Outcome | None) -> datetime | None:
     """Return the earliest expiry of a certificate that is known without contacting a host.
 
     Returns None if the run added no node, or if a job renews the certificates.
@@ -53,4 +53,4 @@ def show(cluster: Cluster, end: datetime) -> None:
         f"the action {{do: certs, renew: true}} to {cluster.directory / 'jobs.yaml'}, or run before then: "
         "scaler certs renew"
     )
-    paragraph(out(), for_cluster(note), "yellow")
+    paragraph(out(), add_cluster_option(note), "yellow")

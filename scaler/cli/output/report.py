@@ -60,9 +60,9 @@ class Report:
         self.unexpected_plan: AnyPlan | None = None
         self.confirmed_plan: AnyPlan | None = None
         # What the change means for the installer that built the cluster; any result ends with it, even an error.
-        self.installer: Update | None = None
+        self.installer_update: Update | None = None
         # The ID of the commit that --commit made, or why it failed.
-        self.committed = ""
+        self.commit_id = ""
         self.commit_error: ScalerError | None = None
         self._reports_commit = reports_commit
         self._console: Console | None = None
@@ -85,7 +85,7 @@ class Report:
         from scaler.model.base import Detail, Gauge
 
         if self.output is Output.jsonl:
-            self.line({"kind": "progress", "message": hints.for_cluster(message)})
+            self.line({"kind": "progress", "message": hints.add_cluster_option(message)})
         elif self.output is Output.text:
             if isinstance(message, Gauge):
                 self._overwrite_line(message)
@@ -185,28 +185,28 @@ class Report:
             if self.warnings or "warnings" in data:
                 data["warnings"] = [*self.warnings, *data.get("warnings", ())]
         if self._reports_commit:
-            data["commit"] = self.committed or None
-        if self.installer:
+            data["commit"] = self.commit_id or None
+        if self.installer_update:
             data["later"] = {**data.get("later", {}), **self._installer_advice()}
-            data["installer"] = hints.in_data(self.installer.model_dump(), key="later")
+            data["installer"] = hints.in_data(self.installer_update.model_dump(), key="later")
         return data
 
     def _print_ending(self) -> None:
         """Print the last lines of a result: the plan's digest, the commit, and the advice about the installer."""
         if self.digest and self.digest.is_for_review:
             typer.echo(f"digest: {self.digest.value}")
-        if self.committed:
-            typer.echo(f"committed the inventory as {self.committed[:12]}; to share it: git push")
+        if self.commit_id:
+            typer.echo(f"committed the inventory as {self.commit_id[:12]}; to share it: git push")
         for installer_name, advice in self._installer_advice().items():
             # Not wrapped, so that its lines can be copied.
-            typer.secho(f"later: {installer_name}: {hints.for_cluster(advice)}", fg="yellow")
+            typer.secho(f"later: {installer_name}: {hints.add_cluster_option(advice)}", fg="yellow")
 
     def _installer_advice(self) -> dict[str, str]:
         """Return {installer name: advice} for the installer that built the cluster.
 
         The result is empty if there is no advice, or if the change was only planned.
         """
-        update = self.installer
+        update = self.installer_update
         if update is None or update.state == "planned":
             return {}
         return {update.name: update.text}
@@ -214,7 +214,7 @@ class Report:
     def _format_for_people(self, message: str) -> str:
         """Return ``message`` for people: long lists shortened unless --verbose, and the cluster added to commands."""
         shortened = shown(message, verbose=self.verbose)
-        return hints.for_cluster(shortened)
+        return hints.add_cluster_option(shortened)
 
     def _print_error(self, error: ScalerError) -> None:
         """Print the message of ``error``, and its hint as the next step."""

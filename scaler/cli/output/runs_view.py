@@ -47,7 +47,7 @@ def details(run: Run, known: History) -> dict[str, Any]:
         **data(run, known),
         "plan": run.plan.to_json() if run.plan else None,
         "failed": run.failed,
-        "left": run.left,
+        "left": run.not_undone,
         "facts": run.facts,
         "events": [event.model_dump(mode="json", exclude_defaults=True) for event in run.events],
     }
@@ -101,7 +101,7 @@ def show(run: Run, known: History) -> None:
         console.print(f"{event.at:%H:%M:%S}  {'  '.join(filter(None, words))}", style="dim")
     for name, reason in run.failed.items():
         paragraph(console, f"✗ {name}: {reason}", "red")
-    for name, reason in run.left.items():
+    for name, reason in run.not_undone.items():
         paragraph(console, f"✗ {name}: left as it is: {reason}", "red")
     move = known.next_step(run)
     if move:

@@ -11,7 +11,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
-from scaler.cli.output.hints import for_cluster
+from scaler.cli.output.hints import add_cluster_option
 from scaler.model.status import MemberState
 from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.health import FULL, URGENT, WARN, Problem, group_by_cause
@@ -218,7 +218,7 @@ def _lines(status: Status) -> Iterator[Text]:
     # An endpoint that is down is among the problems, with another next step.
     if status.api and (single := status.single_point_of_failure):
         yield _line("endpoint", single.message, DOUBT)
-        yield _line("", for_cluster(single.next))
+        yield _line("", add_cluster_option(single.next))
     yield _line("network", f"CNI {status.cni}; kube-proxy {_proxy(status)}")
     if status.pods_truncated:
         yield _line("", "the cluster has too many pods to compare the addresses of all", DOUBT)
@@ -281,7 +281,7 @@ def _worker_certificates(status: Status) -> Iterator[Text]:
     unread = sum(node.name not in read and bool(node.inventory_address) for node in status.nodes or ())
     times = [each.read_at for each in status.certificates if each.read_at]
     parts = [f"{len(times)} last checked on {min(times):%Y-%m-%d %H:%M} UTC"] if times else []
-    parts += [for_cluster(f"{unread} not checked; to check them: scaler certs list")] if unread else []
+    parts += [add_cluster_option(f"{unread} not checked; to check them: scaler certs list")] if unread else []
     if parts:
         yield _line("", f"workers: {'; '.join(parts)}")
 
@@ -293,9 +293,9 @@ def _problems(problems: Sequence[Problem]) -> Iterator[Text]:
     related = {cause: effects for cause, *effects in group_by_cause(problems)}
     for problem, *others in _similar(list(related)):
         style = DOUBT if problem.warning else BAD
-        yield Text.assemble(("! " if problem.warning else "✗ ", style), (for_cluster(problem.message), style))
-        yield from (Text(f"  related: {for_cluster(each.message)}") for each in related[problem])
-        yield Text(f"  next: {for_cluster(problem.next)}")
+        yield Text.assemble(("! " if problem.warning else "✗ ", style), (add_cluster_option(problem.message), style))
+        yield from (Text(f"  related: {add_cluster_option(each.message)}") for each in related[problem])
+        yield Text(f"  next: {add_cluster_option(problem.next)}")
         if others:
             yield Text(f"  likewise: {shown(host_list(other.node for other in others))}", style)
 

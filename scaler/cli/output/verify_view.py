@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from rich.text import Text
 
 from scaler.cli.output.console import out
-from scaler.cli.output.hints import for_cluster
+from scaler.cli.output.hints import add_cluster_option
 
 if TYPE_CHECKING:
     from scaler.app.verify import Verified
@@ -53,5 +53,5 @@ def _line(result: Result) -> Text:
     sign, colour = _SIGNS[result.outcome]
     why = f"{result.outcome}: {result.reason}" if result.outcome in {"not there", "not run"} else result.reason
     return Text.assemble(
-        (f"  {sign} ", colour), f"{result.check:<22} {result.seconds:6.1f} s  ", (for_cluster(why), colour)
+        (f"  {sign} ", colour), f"{result.check:<22} {result.seconds:6.1f} s  ", (add_cluster_option(why), colour)
     )

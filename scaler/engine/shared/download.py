@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from scaler.gateways.kube.journals import StoredJournal
 
 # The number of finished runs that the cluster keeps.
-KEPT = 50
+KEPT_JOURNAL_COUNT = 50
 ALL = journals.MAX_LISTED
 _REQUEST_SECONDS = 5
 
@@ -151,7 +151,7 @@ def _was_deleted(entry: IndexEntry, stored: Mapping[str, StoredJournal]) -> bool
     if entry.unsent:
         return False
     later_journals = [journal for journal in stored.values() if journal.summary.order > entry.order]
-    return len(later_journals) >= KEPT
+    return len(later_journals) >= KEPT_JOURNAL_COUNT
 
 
 def _journals_to_copy(

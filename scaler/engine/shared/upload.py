@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from scaler.engine import history, prune
 from scaler.engine.shared import index
 from scaler.engine.shared.content import Filter
-from scaler.engine.shared.download import KEPT
+from scaler.engine.shared.download import KEPT_JOURNAL_COUNT
 from scaler.engine.shared.index import IndexEntry
 from scaler.errors import ScalerError
 from scaler.gateways.clock import retry
@@ -241,7 +241,7 @@ class Uploader:
         needed = {name for name, journal in self._initial_download.stored.items() if journal.needed}
         needed |= _continued_runs(start_event)
         # The name of a run begins with its time.
-        recent_runs = sorted(entries)[-KEPT:]
+        recent_runs = sorted(entries)[-KEPT_JOURNAL_COUNT:]
         unsent = {name for name in recent_runs if entries[name].unsent}
         if not needed and not unsent:
             return
@@ -253,7 +253,7 @@ class Uploader:
 
     def _upload_if_behind(self, run: Run) -> None:
         """Upload the journal of an earlier ``run`` of this machine, if the cluster lacks some of its events."""
-        if run.is_copy or run.running or run.problem or run.settled:
+        if run.is_copy or run.running or run.problem or run.is_finished_by_later_run:
             return
         stored = self._cluster_journals.get(run.name)
         if stored and stored.summary.events >= run.count:
@@ -315,7 +315,7 @@ class Uploader:
     def _delete_old(self, needed_runs: set[str]) -> None:
         """Delete the cluster's journals that are no longer needed; recent ones are only marked as unneeded."""
         oldest_first = sorted(self._cluster_journals.values(), key=lambda journal: (journal.summary.order, journal.run))
-        old_count = len(oldest_first) - KEPT
+        old_count = len(oldest_first) - KEPT_JOURNAL_COUNT
         for position, journal in enumerate(oldest_first):
             was_needed = journal.needed
             is_still_needed = was_needed and journal.run in needed_runs

@@ -126,7 +126,7 @@ def _plan(
     plan = recipe.plan(
         cluster, planned, renewal, here=HERE in changed, broken=broken, without_api=without_api, warnings=warnings
     )
-    return session.with_balancers(plan)
+    return session.with_checked_balancers(plan)
 
 
 def _must_allow_etcd_restart(session: Session, hosts: Sequence[Host], renewal: Renewal, read: Survey) -> None:

@@ -118,7 +118,7 @@ class DefragmentMember(FixedDescription, NoUndo):
         # No process ends, so the master stays in the load balancers.
         pause = HostRestart(context, host, may_stop.DEFRAG, stops_member=True, member_seconds=seconds)
 
-        pause.guard()
+        pause.wait_until_safe_to_stop()
         context.say(f"{host.name}: rewriting {before.db_size_in_use >> 20} MiB")
         context.etcd.defragment(member)
         pause.wait_for_member()

@@ -14,7 +14,7 @@ from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
 from scaler.model.summaries import by_host, host_list
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 from scaler.steps.load_balancers.backends import read_backends
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def prepare(
     away = direct_api.connect(session)
     target.must_keep_old_vip(cluster, wanted, away)
     if wanted.on_masters and wanted.installs_balancers:
-        wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in without(hosts, away))})
+        wanted = wanted.model_copy(update={"balancers": tuple(host.name for host in hosts_except(hosts, away))})
     earlier, change = unfinished.continued(cluster, wanted)
     if change.old == change.new:
         _must_keep_balancers(cluster, change)
@@ -74,7 +74,7 @@ def _plan(
     first: bool = False,
 ) -> Plan:
     cluster = session.cluster
-    serving = without(cluster.masters, change.away)
+    serving = hosts_except(cluster.masters, change.away)
     progress("reading the certificates of " + host_list(master.name for master in serving))
     lacking = masters.without_name(session, serving, change)
     nodes = [*cluster.working(), *serving]
@@ -105,7 +105,7 @@ def _plan(
         new_backends=new_backends,
         warnings=(*_warnings(cluster, change, lacking), *warnings),
     )
-    return with_checks(session, after, plan, progress=progress) if balancers else session.with_balancers(plan)
+    return with_checks(session, after, plan, progress=progress) if balancers else session.with_checked_balancers(plan)
 
 
 def _with_hosts(

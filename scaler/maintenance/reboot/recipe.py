@@ -55,7 +55,7 @@ def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reb
         *together(running, "reboot_requested"),
         *together(batch, "hosts_booted", *only_if(serves, "hosts_in_service")),
         *together(nodes, "join_verified", "nodes_uncordoned"),
-        *hooks.at(cluster, "after-reboot", batch),
+        *hooks.steps_for_action(cluster, "after-reboot", batch),
     )
 
 

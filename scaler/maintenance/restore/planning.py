@@ -60,7 +60,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
     session.require_local_files()
     addresses.must_be_known(cluster.control_plane.values())
     snapshot = source.read_snapshot(cluster, request.snapshot) if request.snapshot else None
-    if (other := session.other) and other.ends_in(session.clock.now()) > 0:
+    if (other := session.other_run) and other.ends_in(session.clock.now()) > 0:
         raise LockedError(
             f"cluster {cluster.name} is being changed: {other.describe(session.clock.now())}",
             hint=f"wait until that run has ended; if its process no longer exists: {UNLOCK}",
@@ -89,7 +89,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         began = f"{restore.began:%Y-%m-%d %H:%M:%S} UTC"
         warnings.append(f"this continues the restore that began on {began}; no member's data is replaced twice")
         # The cluster may still have the journals of the snapshot, by which the inventory would be out of date.
-        session.shared = SharedJournals()
+        session.shared_journals = SharedJournals()
     plan = _plan(session, found, restore, done, warnings)
     plan = nodes.with_nodes(session, plan, _restored_nodes(found, snapshot))
     return _with_balancers(session, plan) if plan.batches("fences-lost-hosts") else plan

@@ -11,7 +11,7 @@ from scaler.gateways.ssh import on_each
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.survey import UNCHANGED, lacks_unit, read_host
 from scaler.model.state import NO_CLUSTER
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import HostIdentity, other_owner, read_identity
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], prog
             roles.rebuilt.append(host)
             roles.warnings.extend(warnings)
         serving.extend([] if serving else roles.rebuilt[-1:])
-    for host in without((*cluster.masters, *cluster.etcd), {host.name for host in roles.rebuilt}):
+    for host in hosts_except((*cluster.masters, *cluster.etcd), {host.name for host in roles.rebuilt}):
         if host.name in blank:
             raise lacks_unit(host, APISERVER if host in cluster.masters else ETCD)
     found.states.update({host.name: read_host(session, host, member=host in members) for host in roles.rebuilt})

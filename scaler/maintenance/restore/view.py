@@ -47,7 +47,7 @@ class RestoreView(ChangeView):
             if after != before:
                 yield f"{label} {len(before)} {arrow} {len(after)}"
 
-    def roles(self) -> dict[str, str]:
+    def host_remarks(self) -> dict[str, str]:
         """Return what becomes of each host of the plan."""
         return {host.name: self._role_of(host) for host in self.plan.hosts}
 

@@ -34,7 +34,7 @@ class MasterBuild(NamedTuple):
 
     before_start: tuple[str, ...] = ()
     early_node: NodeBuild | None = None
-    late_node: NodeBuild | None = add_node.TEMPLATES
+    late_node: NodeBuild | None = add_node.BUILD_FROM_TEMPLATES
     source: FromMaster | None = None
     node_source: FromModel | None = None
     entries: NodeEntries | None = None
@@ -177,7 +177,7 @@ def plan(  # noqa: PLR0913 - all but four are named
     voters: Collection[str],
     allow_even: bool,
     warnings: Sequence[str] = (),
-    existing: ExistingNodes = add_node.NOTHING,
+    existing: ExistingNodes = add_node.NOTHING_INHERITED,
     build: MasterBuild = TEMPLATES,
     addresses: Collection[str] = (),
     rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS,

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
-NOTHING = ExistingNodes()
+NOTHING_INHERITED = ExistingNodes()
 NO_REJOINS: Mapping[str, Rejoin] = {}
 
 
@@ -42,13 +42,13 @@ class NodeBuild(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-TEMPLATES = NodeBuild()
+BUILD_FROM_TEMPLATES = NodeBuild()
 MODEL_STEPS = ("certificates_issued", "entries_added", "model_installed")
 
 
 def join_steps(
     names: Sequence[str],
-    build: NodeBuild = TEMPLATES,
+    build: NodeBuild = BUILD_FROM_TEMPLATES,
     *,
     network: bool,
     rejoins: Mapping[str, Rejoin] = NO_REJOINS,
@@ -144,8 +144,8 @@ def plan(
     hosts: Iterable[Host],
     *,
     warnings: Iterable[str] = (),
-    existing: ExistingNodes = NOTHING,
-    build: NodeBuild = TEMPLATES,
+    existing: ExistingNodes = NOTHING_INHERITED,
+    build: NodeBuild = BUILD_FROM_TEMPLATES,
     to_boot: Container[str] = (),
     rejoins: Mapping[str, Rejoin] = NO_REJOINS,
 ) -> Plan:

@@ -22,7 +22,7 @@ _ACTION_AFTER_STEP: dict[str, HookAction] = {
 }
 
 
-def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[StepSpec, ...]:
+def steps_for_action(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the step that runs the hooks of ``action`` for the hosts called ``names``, if there are any."""
     hook_names = tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)
     # Undo hooks run when this step is rolled back, so they need the step too.
@@ -48,10 +48,10 @@ def around(
     for spec in steps:
         host_names += spec.hosts
         if spec.step == "nodes_drained":
-            with_hooks += at(cluster, "before-drain", spec.hosts)
+            with_hooks += steps_for_action(cluster, "before-drain", spec.hosts)
         with_hooks.append(spec)
         if spec.step in _ACTION_AFTER_STEP:
-            with_hooks += at(cluster, _ACTION_AFTER_STEP[spec.step], spec.hosts)
+            with_hooks += steps_for_action(cluster, _ACTION_AFTER_STEP[spec.step], spec.hosts)
     distinct_names = list(dict.fromkeys(host_names))
-    first_hooks = at(cluster, first_action, distinct_names) if first_action else ()
+    first_hooks = steps_for_action(cluster, first_action, distinct_names) if first_action else ()
     return (*first_hooks, *with_hooks)

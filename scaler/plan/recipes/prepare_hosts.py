@@ -52,7 +52,7 @@ def _with_first(plan: Plan, new_step: StepSpec) -> Plan:
 
 def extend_step(plan: Plan, needed: Mapping[str, Preparation]) -> Plan:
     """Return ``plan`` with the ``needed`` preparations beside those that it has."""
-    already_planned = planned(plan)
+    already_planned = planned_preparations(plan)
     merged = {name: preparation for name, preparation in already_planned.items() if preparation}
     for name, preparation in needed.items():
         if name in merged:
@@ -65,7 +65,7 @@ def extend_step(plan: Plan, needed: Mapping[str, Preparation]) -> Plan:
     return add_step(without_step, merged, to_boot=already_planned)
 
 
-def planned(plan: AnyPlan) -> dict[str, Preparation | None]:
+def planned_preparations(plan: AnyPlan) -> dict[str, Preparation | None]:
     """Return the preparation of each host that ``plan`` prepares; None for a host that must boot first."""
     preparations = {}
     for spec in plan.steps:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import installer
 from scaler.drivers.installer.base import HostChange
 from scaler.gateways import inventory
-from scaler.steps.base import NoUndo, without
+from scaler.steps.base import NoUndo, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -132,7 +132,7 @@ def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tu
     """Split ``hosts``; a lost load balancer with another role stays, since another command has to remove that role."""
     others = (*cluster.masters, *cluster.etcd, *cluster.workers) if plan.removes_from == "loadbalancers" else ()
     deleted = set(plan.dead) - {host.name for host in others}
-    return without(hosts, deleted), [host for host in hosts if host.name in deleted]
+    return hosts_except(hosts, deleted), [host for host in hosts if host.name in deleted]
 
 
 def _groups_to_leave(plan: Plan, cluster: Cluster) -> tuple[str, ...]:

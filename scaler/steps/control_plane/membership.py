@@ -9,7 +9,7 @@ from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import membership
-from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import driver_of, read_backends
 
@@ -23,12 +23,16 @@ if TYPE_CHECKING:
 
 
 def inspect(
-    context: StepContext, *, everywhere: bool = True, configured: bool = False, removed: Collection[Host] = ()
+    context: StepContext,
+    *,
+    query_workers: bool = True,
+    include_down_backends: bool = False,
+    removed: Collection[Host] = (),
 ) -> MembershipTable:
     """Return a table of the members according to the inventory, etcd, API servers, load balancers and Nodes.
 
-    * ``everywhere``: also query load balancers that run on every worker.
-    * ``configured``: also list the backends that are down, except for former masters.
+    * ``query_workers``: also query load balancers that run on every worker.
+    * ``include_down_backends``: also list the backends that are down, except for former masters.
     * ``removed``: hosts that are neither queried nor expected to be members.
     """
     removed_names = {host.name for host in removed}
@@ -39,13 +43,15 @@ def inspect(
     etcd_members = context.etcd.members()
     expected_etcd_hosts = [*context.cluster.etcd, *_new_voting_hosts(context, etcd_members, name_by_url)]
     expected_masters = [*context.cluster.masters, *_new_serving_masters(context)]
-    serving_masters = without(context.masters, removed_names)
+    serving_masters = hosts_except(context.masters, removed_names)
     etcd_servers_by_master = _read_etcd_servers(context, serving_masters)
 
     backend_rows: list[MembershipRow] = []
     balancers_run_on_workers = driver_of(context).everywhere
-    if everywhere or not balancers_run_on_workers:
-        backend_rows = _read_backend_rows(context, name_by_address, removed_names, include_down_backends=configured)
+    if query_workers or not balancers_run_on_workers:
+        backend_rows = _read_backend_rows(
+            context, name_by_address, removed_names, include_down_backends=include_down_backends
+        )
 
     return membership.table(
         etcd=_names_except(expected_etcd_hosts, removed_names),
@@ -62,7 +68,7 @@ def inspect(
 def _read_etcd_servers(context: StepContext, masters: Iterable[Host]) -> Mapping[str, Iterable[str]]:
     """Return the ``--etcd-servers`` of each master by name, except for masters whose work the run has postponed."""
     postponed_names = context.later.keys()
-    reachable_masters = without(masters, postponed_names)
+    reachable_masters = hosts_except(masters, postponed_names)
     return {master.name: running.read_flags(context.ssh, master).etcd_servers for master in reachable_masters}
 
 
@@ -128,7 +134,7 @@ def _former_master_addresses(context: StepContext) -> set[str]:
 # The key of the membership table in a run's measures.
 _MEMBERSHIP_TABLE_KEY = "sets"
 # A backend may fail one health check of its load balancer.
-SECONDS = 20.0
+TIMEOUT_SECONDS = 20.0
 
 
 class MembershipConsistent(FixedDescription, NoUndo):
@@ -152,9 +158,9 @@ class MembershipConsistent(FixedDescription, NoUndo):
             context.measures[_MEMBERSHIP_TABLE_KEY] = table.model_dump(mode="json")
             return table.differences()
 
-        if differences := wait_while(context.clock, read_differences, timeout=SECONDS, every=1.0):
+        if differences := wait_while(context.clock, read_differences, timeout=TIMEOUT_SECONDS, every=1.0):
             why = "; ".join(differences)
-            raise StepError(f"control-plane membership is not consistent: {why}; waited {limit_text(SECONDS)}")
+            raise StepError(f"control-plane membership is not consistent: {why}; waited {limit_text(TIMEOUT_SECONDS)}")
         return {}
 
 

@@ -11,7 +11,7 @@ from scaler.install.masters import Group, Installation, TemplateMasters
 from scaler.model import profiles
 from scaler.model.run_state import RunState
 from scaler.steps import send_ahead
-from scaler.steps.base import failures_on, run_playbook, without
+from scaler.steps.base import failures_on, hosts_except, run_playbook
 from scaler.steps.control_plane import inherited
 from scaler.steps.etcd.health import client_urls, peer_url
 
@@ -35,34 +35,34 @@ INITIAL_CLUSTER = RunState[dict[str, str]](lambda _: {})
 def install_hosts(
     context: StepContext,
     hosts: Sequence[Host],
-    run: Sequence[str] | None,
+    units_to_start: Sequence[str] | None,
     *,
     etcd_servers: Mapping[str, Sequence[str]] | None = None,
     group: Group | None = None,
     first: bool = False,
     start_seconds: int = 0,
-    staging: bool = False,
+    send_binaries_ahead: bool = False,
 ) -> Failures:
     """Install the missing files on ``hosts`` and start units; return each host's failure, with the unit's log.
 
-    * ``run``: the units to start; None starts all units.
+    * ``units_to_start``: None starts all units.
     * ``etcd_servers``: the ``--etcd-servers`` of each host's API server. By default a host keeps the list that it got
       last in this run, or else gets all voting members on other hosts.
     * ``group``: the group of the hosts; by default the group to which the plan adds hosts.
     * ``first``: the host is the first of a new cluster, so its etcd member starts alone. Any other host gets etcd's
       configuration only once ``INITIAL_CLUSTER`` has an entry for it.
     * ``start_seconds``: unless 0, the longest wait for etcd's start, which then continues by itself.
-    * ``staging``: send the binaries in the background, as is always done for the ``first`` host.
+    * ``send_binaries_ahead``: send the binaries in the background, as is always done for the ``first`` host.
     """
     group = group or joined_group(context)
     # The first host of a cluster has no running host to copy, so it is built from scaler's templates.
     installer = TemplateMasters() if first else context.installer.masters
     if etcd_servers:
         context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in etcd_servers.items()}
-    sends_in_background = first or staging
+    sends_in_background = first or send_binaries_ahead
     if sends_in_background:
         list_binaries = partial(installer.binaries, context, group=group)
-        send_ahead.start(context, hosts, list_binaries, of_node=False)
+        send_ahead.start(context, hosts, list_binaries, are_node_files=False)
 
     variables: dict[str, dict[str, Any]] = {}
 
@@ -70,10 +70,12 @@ def install_hosts(
         """Collect the playbook's variables for ``host``."""
         installation = _plan_installation(context, host, group, first=first, start_seconds=start_seconds)
         installer_variables = installer.variables(context.cluster, installation, context.clock.now())
-        variables[host.name] = installer_variables | _common_variables(context, installation, run, first=first)
+        variables[host.name] = installer_variables | _common_variables(
+            context, installation, units_to_start, first=first
+        )
 
     failures = failures_on(hosts, prepare)
-    prepared_hosts = without(hosts, failures)
+    prepared_hosts = hosts_except(hosts, failures)
     if not prepared_hosts:
         return failures
     playbook = installer.playbooks[group]
@@ -93,7 +95,7 @@ def _plan_installation(
     """Return the installer's input for ``host``; the ``first`` host of a cluster inherits nothing from others."""
     # A joining master that has no --etcd-servers yet uses the members on the other hosts.
     if group == "masters" and not first and host.name not in context[ETCD_SERVERS]:
-        context[ETCD_SERVERS][host.name] = tuple(other_members(context, host))
+        context[ETCD_SERVERS][host.name] = tuple(other_member_urls(context, host))
 
     def read_certificate_names() -> dict[str, tuple[str, ...]]:
         """Return the names that the certificates of the running hosts share."""
@@ -151,7 +153,7 @@ def _common_variables(
     return variables
 
 
-def other_members(context: StepContext, host: Host) -> list[str]:
+def other_member_urls(context: StepContext, host: Host) -> list[str]:
     """Return the client URLs of the voting etcd members on all hosts except ``host``.
 
     The API server of a new master uses these members until the member on its own host is promoted.

@@ -19,9 +19,9 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import may_stop
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import READY_SECONDS, must_be_ready, why_not_ready
-from scaler.steps.etcd.health import TIMEOUT_SECONDS, converge, peer_url
+from scaler.steps.etcd.health import TIMEOUT_SECONDS, peer_url, retry_until_done
 from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
 from scaler.steps.load_balancers import backends
 from scaler.steps.units import log_excerpt
@@ -53,7 +53,7 @@ class HostRestart:
     stops_member: bool = False
     moves_leader: bool = False
     # An earlier step or run may have left masters disabled. Otherwise a person disabled them, and that stays.
-    may_be_disabled: bool = False
+    may_have_disabled_masters: bool = False
     member_seconds: float = MEMBER_SECONDS
     api_server_seconds: float = READY_SECONDS
     _disabled_in: list[Balancer] = field(default_factory=list, init=False)
@@ -88,7 +88,7 @@ class HostRestart:
         # The last master that is up needs no check here: backends.disable refuses to disable it.
         return None
 
-    def guard(self) -> None:
+    def wait_until_safe_to_stop(self) -> None:
         """Wait a moment until the cluster can do without the host; raises GuardError if it cannot."""
 
         def read_refusal() -> may_stop.StopRefusal | None:
@@ -110,13 +110,13 @@ class HostRestart:
         Returns whether the host was disabled. It is not disabled if it is no master, or if it is the only backend. If
         the API does not answer without the host, the host is enabled again and the error is raised.
         """
-        self.guard()
+        self.wait_until_safe_to_stop()
         if self.moves_leader and self._is_leader:
             MOVE_ETCD_LEADER.apply(self.context, [self.host])
         if not self.is_master:
             return False
 
-        self.recover()
+        self.enable_masters_left_disabled()
         self._disabled_in = backends.disable(self.context, self.host)
         if not self._disabled_in:
             return False
@@ -159,7 +159,7 @@ class HostRestart:
         if not self.stops_member:
             return
         timeout = self.member_seconds
-        why_unhealthy = converge(self.context.clock, self._why_member_is_not_back, timeout=timeout, every=0.5)
+        why_unhealthy = retry_until_done(self.context.clock, self._why_member_is_not_back, timeout=timeout, every=0.5)
         if why_unhealthy:
             log = log_excerpt(self.context, self.host, "etcd.service")
             raise StepError(
@@ -173,11 +173,11 @@ class HostRestart:
             backends.enable(self.context, self._disabled_in, self.host)
             backends.must_be_up(self.context, self._disabled_in, self.host)
         # A master that an earlier run left disabled may have become ready only by this restart.
-        self.recover()
+        self.enable_masters_left_disabled()
 
-    def recover(self) -> None:
+    def enable_masters_left_disabled(self) -> None:
         """Enable the ready masters that an earlier step or run left disabled."""
-        if self.may_be_disabled and self.is_master:
+        if self.may_have_disabled_masters and self.is_master:
             backends.enable_ready_masters(self.context, excluding=self.context.plan.leaving)
 
     def _act_and_verify(self, action: Callable[[], None], remedy: Remedy | None) -> Failures:
@@ -194,7 +194,7 @@ class HostRestart:
     def _refuse_unready_masters(self) -> may_stop.StopRefusal | None:
         """Refuse if the API server of another master is not ready."""
         reasons = []
-        for master in without(self.context.masters, {self.host.name}):
+        for master in hosts_except(self.context.masters, {self.host.name}):
             why = why_not_ready(self.context, master)
             if why:
                 reasons.append(f"the API server of {master.name} is not ready: {why}")

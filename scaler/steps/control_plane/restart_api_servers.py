@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import StepError
 from scaler.facts import running
 from scaler.plan import may_stop
-from scaler.steps.base import FixedDescription, run_playbook, without
+from scaler.steps.base import FixedDescription, hosts_except, run_playbook
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.control_plane.restart import HostRestart
@@ -46,7 +46,7 @@ class ApiServersRestarted(FixedDescription):
 
         leaving_urls = {peer_url(host) for host in leaving}
         staying_members = [member for member in context.etcd.members() if leaving_urls.isdisjoint(member.peer_urls)]
-        staying_masters = without(context.masters, {host.name for host in leaving})
+        staying_masters = hosts_except(context.masters, {host.name for host in leaving})
         for master in staying_masters:
             urls_with_own_first = client_urls(staying_members, first=master)
             _set_etcd_servers(context, master, urls_with_own_first)
@@ -57,7 +57,7 @@ class ApiServersRestarted(FixedDescription):
         leaving = [host, *context.plan.leaving]
         enable_ready_masters(context, excluding=leaving)
         leaving_names = {master.name for master in leaving}
-        for master in without(context.masters, leaving_names):
+        for master in hosts_except(context.masters, leaving_names):
             if why := why_not_ready(context, master):
                 raise StepError(f"{master.name} may still be disabled in the load balancers: {why}")
 

@@ -13,7 +13,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import choose
 from scaler.pki import names
 from scaler.steps import send_ahead
-from scaler.steps.base import failures_on, must_run, without
+from scaler.steps.base import failures_on, hosts_except, must_run
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, joined_group, reset_host
 
 if TYPE_CHECKING:
@@ -44,19 +44,19 @@ class MasterStaged:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
         # The empty list means that no unit is started.
-        failures = install_hosts(context, hosts, run=[], staging=True)
+        failures = install_hosts(context, hosts, units_to_start=[], send_binaries_ahead=True)
         members = _etcd_hosts_after_join(context, failures)
-        running_members = without(members, {host.name for host in hosts})
+        running_members = hosts_except(members, {host.name for host in hosts})
 
         def test(host: Host) -> None:
             """Check the host's certificates, and its connections to and from etcd's members."""
             _must_have_all_names(context, host)
             # A member's certificate needs pinning if it is valid, but OpenSSL refuses it.
             needs_pinning = _must_reach_members(context, host, running_members)
-            other_members = without(members, {host.name})
+            other_members = hosts_except(members, {host.name})
             _must_be_reached_by_members(context, host, other_members, pin=needs_pinning)
 
-        return failures | failures_on(without(hosts, failures), test)
+        return failures | failures_on(hosts_except(hosts, failures), test)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop the units and restore the host's previous state."""
@@ -68,7 +68,7 @@ def _etcd_hosts_after_join(context: StepContext, failures: Failures) -> list[Hos
     """Return the inventory's etcd hosts, and the joining hosts that get a member and have not failed."""
     hosts_by_name = {host.name: host for host in context.cluster.etcd}
     if _adds_etcd_members(context):
-        for host in without(context.plan.joining, failures):
+        for host in hosts_except(context.plan.joining, failures):
             hosts_by_name[host.name] = host
     return list(hosts_by_name.values())
 

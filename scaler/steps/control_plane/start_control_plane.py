@@ -9,7 +9,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
 from scaler.gateways.timeouts import limit_text
 from scaler.install.masters import COMPONENTS
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
@@ -52,13 +52,13 @@ class ControlPlaneStarted(FixedDescription, NoUndo):
         new_hosts = [host for host in hosts if host not in serving]
         if new_hosts:
             failures |= _start(context, new_hosts, disabled_in=())
-        _add_masters(context, without(new_hosts, failures))
+        _add_masters(context, hosts_except(new_hosts, failures))
         return failures
 
 
 def _add_masters(context: StepContext, hosts: Sequence[Host]) -> None:
     """Add ``hosts`` to the run's masters in service, unless they are among them."""
-    context.masters += without(hosts, {master.name for master in context.masters})
+    context.masters += hosts_except(hosts, {master.name for master in context.masters})
 
 
 def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Balancer]) -> Failures:
@@ -87,8 +87,8 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
         installer.prepare_restart(context.ssh, host, etcd_servers[host.name])
 
     failures = failures_on(hosts, prepare_restart)
-    failures |= install_hosts(context, without(hosts, failures), units, etcd_servers=etcd_servers)
-    return failures | failures_on(without(hosts, failures), verify)
+    failures |= install_hosts(context, hosts_except(hosts, failures), units, etcd_servers=etcd_servers)
+    return failures | failures_on(hosts_except(hosts, failures), verify)
 
 
 def must_be_healthy(context: StepContext, host: Host, unit: str) -> None:

@@ -9,7 +9,7 @@ from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
 from scaler.gateways.timeouts import scaled
-from scaler.steps.base import failures_on, without
+from scaler.steps.base import failures_on, hosts_except
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS
 from scaler.steps.units import start, stop
@@ -52,8 +52,8 @@ class ControlPlaneStopped:
             stop(context, host, APISERVER)
 
         failures = failures_on(hosts, stop_units)
-        stopped = without(hosts, failures)
-        context.masters[:] = without(context.masters, {host.name for host in stopped})
+        stopped = hosts_except(hosts, failures)
+        context.masters[:] = hosts_except(context.masters, {host.name for host in stopped})
         return failures | failures_on(stopped, lambda host: _must_leave_endpoints(context, host, prefix))
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -68,7 +68,7 @@ class ControlPlaneStopped:
 
 def _read_prefix(context: StepContext, leaving: Sequence[Host]) -> str:
     """Return the prefix of the API servers' keys in etcd, from the flags of one that runs."""
-    for master in without(context.masters, {host.name for host in leaving}) or leaving:
+    for master in hosts_except(context.masters, {host.name for host in leaving}) or leaving:
         flags = running.read_flags(context.ssh, master).components.get(running.APISERVER)
         if flags is not None:
             return flags.get("etcd-prefix", PREFIX).rstrip("/")

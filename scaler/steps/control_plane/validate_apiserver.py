@@ -14,10 +14,10 @@ from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import host_script, https
 from scaler.steps import send_ahead
-from scaler.steps.base import FixedDescription, failures_on, without
+from scaler.steps.base import FixedDescription, failures_on, hosts_except
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
-from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_members
+from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_member_urls
 from scaler.steps.load_balancers.backends import ca_of, serving_balancers
 
 if TYPE_CHECKING:
@@ -47,14 +47,14 @@ class ApiserverValidated(FixedDescription):
         new_nodes = [host for host in hosts if _becomes_node(context, host)]
         send_ahead.start_for_nodes(context, new_nodes)
         # Each API server gets the client URLs of the etcd members on the other hosts.
-        etcd_servers = {host.name: other_members(context, host) for host in hosts}
+        etcd_servers = {host.name: other_member_urls(context, host) for host in hosts}
         failures = install_hosts(context, hosts, [APISERVER], etcd_servers=etcd_servers)
 
         def test(host: Host) -> None:
             must_be_ready(context, host)
             inherited.must_equal_the_others(context, host, [running.APISERVER])
             _must_answer_under_every_name(context, host)
-            new_masters = without(context.plan.joining, failures)
+            new_masters = hosts_except(context.plan.joining, failures)
             _must_be_reachable(context, host, new_masters)
             must_read_and_write(context, host)
             etcd_runs_on_masters = context.own_etcd
@@ -62,9 +62,9 @@ class ApiserverValidated(FixedDescription):
                 # A later step starts the API server again, with the local etcd member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)
 
-        failures |= failures_on(without(hosts, failures), test)
+        failures |= failures_on(hosts_except(hosts, failures), test)
         # Wait for the transfers now: a host must not serve files to others once it is a member of etcd.
-        send_ahead.finish(context, hosts)
+        send_ahead.wait_for_transfers(context, hosts)
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:

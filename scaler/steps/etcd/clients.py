@@ -8,7 +8,7 @@ from scaler.drivers import cni
 from scaler.errors import StepError
 from scaler.gateways.kube import resources
 from scaler.model.etcd_list import RESTART_ANNOTATION
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 from scaler.steps.etcd.client_pods import ClientPods, PodRestart
 from scaler.steps.etcd.health import client_url, peer_url
 
@@ -75,7 +75,7 @@ def _voting_urls(context: StepContext, leaving: Sequence[Host]) -> set[str]:
         if not member.learner:
             voting_peers.update(member.peer_urls)
     hosts = (*context.cluster.etcd, *context.plan.joining)
-    staying = without(hosts, {host.name for host in leaving})
+    staying = hosts_except(hosts, {host.name for host in leaving})
     return {client_url(host) for host in staying if peer_url(host) in voting_peers}
 
 

@@ -8,7 +8,7 @@ from scaler.errors import UnreachableError
 from scaler.gateways.inventory import fenced
 from scaler.gateways.ssh import host_script, on_each
 from scaler.model.base import Value
-from scaler.steps.base import FixedDescription, without
+from scaler.steps.base import FixedDescription, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -51,7 +51,7 @@ class UpdateFence(FixedDescription):
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the rules on the host; it has passed preflight, so its address needs no fence again."""
-        delete_rules(context, without([host], context.cluster.control_plane))
+        delete_rules(context, hosts_except([host], context.cluster.control_plane))
 
 
 def delete_rules(context: StepContext, hosts: Sequence[Host]) -> None:

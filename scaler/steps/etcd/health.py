@@ -99,7 +99,7 @@ def quorum_members(state: EtcdState, own_member_ids: Collection[int]) -> list[qu
     return members
 
 
-def refuse_add(state: EtcdState, own_member_ids: Collection[int]) -> EtcdRefusal | None:
+def addition_refusal(state: EtcdState, own_member_ids: Collection[int]) -> EtcdRefusal | None:
     """Return why no member may be added now, or None; scaler added the members with ``own_member_ids``."""
     members = quorum_members(state, own_member_ids)
     addition = quorum.MemberChange(verb="add", name="new")
@@ -165,13 +165,15 @@ def read_quotas(etcd: Etcd) -> dict[str, int]:
     return {member.called: quota_of(state, member) for member in answering_members}
 
 
-def refuse_removal(state: EtcdState, own_member_ids: Collection[int], going: Collection[str]) -> EtcdRefusal | None:
-    """Return why the members with the peer URLs ``going`` may not be removed now; None if they may.
+def removal_refusal(
+    state: EtcdState, own_member_ids: Collection[int], leaving_urls: Collection[str]
+) -> EtcdRefusal | None:
+    """Return why the members with the peer URLs ``leaving_urls`` may not be removed now; None if they may.
 
     Errors of these members alone do not count.
     """
     members = quorum_members(state, own_member_ids)
-    leaving = [member.called for member in state.members if set(going) & set(member.peer_urls)]
+    leaving = [member.called for member in state.members if set(leaving_urls) & set(member.peer_urls)]
     if leaving:
         _, refusal = quorum.order_removals(members, leaving)
     else:
@@ -216,21 +218,21 @@ def wait_until_stable(
     own_member_ids: Collection[int],
     *,
     hold: float = HOLD_SECONDS,
-    going: Collection[str] | None = None,
+    leaving_urls: Collection[str] | None = None,
     timeout: float = TIMEOUT_SECONDS,
 ) -> EtcdState:
     """Wait until etcd has been healthy, without an election, for ``hold`` seconds; return its last state.
 
     ``own_member_ids`` are the IDs of the members that scaler added.
-    For a removal, ``going`` are the peer URLs of the leaving members, which may be unhealthy.
+    For a removal, ``leaving_urls`` are the peer URLs of the leaving members, which may be unhealthy.
 
     Raises UnstableError after ``timeout``, or at once if waiting cannot help. If a host refuses the login, that error
     is raised.
     """
-    watch = _StabilityWatch(etcd, clock, own_member_ids, hold_seconds=hold, leaving_urls=going, timeout=timeout)
+    watch = _StabilityWatch(etcd, clock, own_member_ids, hold_seconds=hold, leaving_urls=leaving_urls, timeout=timeout)
     # every=0, because watch.poll sleeps between its reads.
     if refusal := wait_while(clock, watch.poll, timeout=timeout + hold, every=0):
-        raise _unstable_error(refusal, going)
+        raise _unstable_error(refusal, leaving_urls)
     return watch.stable_samples[-1].state
 
 
@@ -324,10 +326,10 @@ def _raft_term(state: EtcdState) -> int:
     return max((status.header.raft_term for status in state.status.values()), default=-1)
 
 
-def _unstable_error(refused: EtcdRefusal, going: Collection[str] | None) -> UnstableError:
-    """Return the error for a refusal; ``going`` are the peer URLs of a removal, and None for an addition."""
+def _unstable_error(refused: EtcdRefusal, leaving_urls: Collection[str] | None) -> UnstableError:
+    """Return the error for a refusal; ``leaving_urls`` are the peer URLs of a removal, and None for an addition."""
     state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
-    change = "add" if going is None else "remove"
+    change = "add" if leaving_urls is None else "remove"
     waited = "" if refused.reason in _PERMANENT_REASONS else f"; waited {limit_text(TIMEOUT_SECONDS)}"
     return UnstableError(
         f"{state}, cannot {change} a member: {refused.text}{waited}",
@@ -350,13 +352,13 @@ def _inspect(
     except ScalerError as e:
         return EtcdRefusal(Reason.UNKNOWN, e.message, e.hint)
     if leaving_urls is None:
-        refusal = refuse_add(with_quotas(etcd, state), own_member_ids)
+        refusal = addition_refusal(with_quotas(etcd, state), own_member_ids)
     else:
-        refusal = refuse_removal(state, own_member_ids, leaving_urls)
+        refusal = removal_refusal(state, own_member_ids, leaving_urls)
     return refusal or state
 
 
-def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 0.25) -> str:
+def retry_until_done(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 0.25) -> str:
     """Repeat ``attempt`` until it succeeds or the time is up; return its last result.
 
     ``attempt`` returns why it has not succeeded, or an empty string on success. A StepError is raised at once. Any
@@ -375,7 +377,7 @@ def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every:
     return wait_while(clock, reason, timeout=timeout, every=every)
 
 
-def time_two_voters(context: StepContext) -> None:
+def measure_two_voter_period(context: StepContext) -> None:
     """Measure how long etcd has exactly two voting members, and so tolerates no failure.
 
     Call this after each change of members. It records the period that the previous change began, if any, and begins a
@@ -437,7 +439,9 @@ class WaitForEtcd(FixedDescription, NoUndo):
         hold = 1.0 if was_just_checked else HOLD_SECONDS
         leaving_urls = [peer_url(host) for host in hosts if context.plan.removes(host)]
         # Without leaving members, None selects the checks for an addition.
-        wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold, going=leaving_urls or None)
+        wait_until_stable(
+            context.etcd, context.clock, context.own_members, hold=hold, leaving_urls=leaving_urls or None
+        )
         # Forget the check made during planning: the members change next, so a later wait needs the full time.
         context[STABLE_AT] = float("-inf")
         return {}

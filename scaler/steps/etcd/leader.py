@@ -17,7 +17,7 @@ from scaler.gateways.ssh import api_pause, host_script, on_each
 from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
 from scaler.steps.base import FixedDescription, NoUndo
-from scaler.steps.etcd.health import converge, peer_url
+from scaler.steps.etcd.health import peer_url, retry_until_done
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -95,7 +95,7 @@ class MoveEtcdLeader(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Move the leadership, and verify that the leader has changed."""
         for host in hosts:
-            if why := converge(context.clock, partial(_move, context, host), timeout=MOVE_SECONDS):
+            if why := retry_until_done(context.clock, partial(_move, context, host), timeout=MOVE_SECONDS):
                 raise StepError(
                     f"{host.name} still leads etcd, or no member does, after {limit_text(MOVE_SECONDS)}: {why}"
                 )

@@ -17,7 +17,7 @@ from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.run_state import RunState
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT, INITIAL_CLUSTER, install_hosts
-from scaler.steps.etcd.health import converge, peer_url
+from scaler.steps.etcd.health import peer_url, retry_until_done
 from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
@@ -98,7 +98,7 @@ class AddLearner(FixedDescription):
             restore_start_timeout(context, host)
         except ScalerError as e:
             context.say(f"{host.name} is unreachable ({e.message}); removing its learner anyway")
-        if why := converge(context.clock, partial(_remove_learner, context, url), timeout=REMOVE_SECONDS):
+        if why := retry_until_done(context.clock, partial(_remove_learner, context, url), timeout=REMOVE_SECONDS):
             why += f"; waited {limit_text(REMOVE_SECONDS)}"
             raise StepError(f"the learner at {url} is still in etcd's list: {why}; etcdctl member remove removes it")
 
@@ -158,7 +158,7 @@ def _add_learner(context: StepContext, url: str) -> Member:
         # The member list decides: a request whose response was lost may have succeeded.
         return "" if _find_member(context, url) else why
 
-    if why := converge(context.clock, attempt, timeout=ADD_SECONDS):
+    if why := retry_until_done(context.clock, attempt, timeout=ADD_SECONDS):
         raise StepError(f"cannot add the learner to etcd: {why}; waited {limit_text(ADD_SECONDS)}")
     member = _find_member(context, url)
     if member is None or not member.learner:
@@ -188,7 +188,7 @@ class StartLearner(NoUndo):
             _set_start_timeout(context, host, unlimited=True)
             if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_WAIT_SECONDS):
                 raise StepError(f"{host.name}: {failures[host.name]}")
-            if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS):
+            if why := retry_until_done(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS):
                 raise StepError(
                     f"{host.name}: its etcd member has not started after {limit_text(START_SECONDS)}: {why}"
                     + log_excerpt(context, host, ETCD_UNIT)

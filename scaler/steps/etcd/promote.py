@@ -206,11 +206,11 @@ class PromoteMember(FixedDescription, NoUndo):
             inherited.must_equal_the_others(context, host, [ETCD])
             url = health.peer_url(host)
             try_promotion = partial(_promote, context, url)
-            if why := health.converge(context.clock, try_promotion, timeout=PROMOTE_SECONDS):
+            if why := health.retry_until_done(context.clock, try_promotion, timeout=PROMOTE_SECONDS):
                 raise StepError(
                     f"etcd does not promote the learner at {url}: {why}; waited {limit_text(PROMOTE_SECONDS)}"
                 )
-            health.time_two_voters(context)
+            health.measure_two_voter_period(context)
             hold = health.AFTER_CHANGE_SECONDS
             state = health.wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold)
             health.report_quorum(context, state, {"voter": host.name})

@@ -13,7 +13,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.plan import quorum
 from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.place_files import ETCD_UNIT
-from scaler.steps.etcd.health import converge, peer_url, quorum_members, report_quorum, time_two_voters
+from scaler.steps.etcd.health import measure_two_voter_period, peer_url, quorum_members, report_quorum, retry_until_done
 from scaler.steps.units import stop
 
 if TYPE_CHECKING:
@@ -47,11 +47,11 @@ class RemoveMember(FixedDescription):
         # A removed member no longer answers, and each request to a permanently lost host waits for its timeout.
         context.etcd = context.etcd.without(hosts)
         for host in hosts:
-            if why := converge(context.clock, partial(_remove, context, host), timeout=SECONDS):
+            if why := retry_until_done(context.clock, partial(_remove, context, host), timeout=SECONDS):
                 raise StepError(
                     f"the member at {peer_url(host)} is still in etcd's list after {limit_text(SECONDS)}: {why}"
                 )
-            time_two_voters(context)
+            measure_two_voter_period(context)
             report_quorum(context, context.etcd.inspect(), {"removed": host.name})
         return {}
 

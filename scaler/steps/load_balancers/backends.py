@@ -14,7 +14,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import catch_error, run_each
 from scaler.gateways.ssh import on_each
 from scaler.gateways.timeouts import limit_text
-from scaler.steps.base import run_playbook, without
+from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.takeover import holds_vip, must_have_no_clients
 
@@ -384,7 +384,7 @@ def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> 
     driver = driver_of(context)
     lb_clients = clients(context)
     leaving_names = {host.name for host in excluding}
-    ready_masters = [master for master in without(context.masters, leaving_names) if is_ready(context, master)]
+    ready_masters = [master for master in hosts_except(context.masters, leaving_names) if is_ready(context, master)]
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
 
     def enable_in(name: str) -> None:
@@ -423,7 +423,7 @@ def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
             return
         backend_addresses.update(backend.address for backend in result)
     removed_names = {host.name for host in leaving if host.address not in backend_addresses}
-    context.masters[:] = without(context.masters, removed_names)
+    context.masters[:] = hosts_except(context.masters, removed_names)
 
 
 def _at_once(driver: LoadBalancer) -> int:

@@ -20,7 +20,7 @@ from scaler.gateways.ssh import host_script, on_each, vrrp
 from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import edited_files
 from scaler.preflight.balancers import default_maxconn
-from scaler.steps.base import run_playbook, without
+from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import clients, driver_of, must_serve
 from scaler.steps.load_balancers.takeover import holds_vip
@@ -40,7 +40,7 @@ SECONDS = 20.0
 def install_balancers(context: StepContext, target: Cluster, masters: Sequence[Host]) -> None:
     """Ensure that the load balancers of ``target`` serve ``masters``, and that exactly one of them holds the VIP."""
     own = _context_for(context, target)
-    hosts = without(target.loadbalancers, context.balancers_down)
+    hosts = hosts_except(target.loadbalancers, context.balancers_down)
     if not target.settings.vip:
         _configure(own, hosts, masters)
         return
@@ -48,7 +48,7 @@ def install_balancers(context: StepContext, target: Cluster, masters: Sequence[H
     with _keeping_vip(own, first):
         _configure(own, [first], masters)
         _wait_for_holder(own, hosts, only_one=False)
-    new = without(others, {each.name for each in context.cluster.loadbalancers})
+    new = hosts_except(others, {each.name for each in context.cluster.loadbalancers})
     _raise_for(on_each(new, partial(_must_hear_holder, own)))
     _configure(own, others, masters)
     _wait_for_holder(own, hosts)

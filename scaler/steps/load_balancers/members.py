@@ -8,7 +8,7 @@ from scaler.drivers.lb import Balancer
 from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.plan.recipes.load_balancers import with_balancers
-from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.load_balancers.backends import clients, driver_of, read_backends
 from scaler.steps.load_balancers.install import install_balancers, is_installed, reset_balancers, undo_install
 from scaler.steps.load_balancers.takeover import other_balancers
@@ -43,7 +43,7 @@ def _restore_peers_after_last_reset(context: StepContext, reset_host: Host) -> N
     """Remove the run's new load balancers from Keepalived's peers, if ``reset_host`` was the last one to be reset."""
     cluster = context.cluster
     old_names = {balancer.name for balancer in cluster.loadbalancers}
-    new_hosts = without(context.plan.hosts, old_names)
+    new_hosts = hosts_except(context.plan.hosts, old_names)
     if not cluster.settings.vip or reset_host not in new_hosts:
         return
     if any(is_installed(context, host) for host in new_hosts):
@@ -98,7 +98,7 @@ class RemovePeers(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Configure the remaining load balancers."""
         leaving_names = {host.name for host in hosts}
-        staying = tuple(without(context.cluster.loadbalancers, leaving_names))
+        staying = tuple(hosts_except(context.cluster.loadbalancers, leaving_names))
         target = context.cluster.model_copy(update={"loadbalancers": staying})
         install_balancers(context, target, _served_masters(context))
         return {}

@@ -11,7 +11,7 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https, on_each
 from scaler.gateways.ssh.addresses import interfaces
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -33,7 +33,7 @@ def holds_vip(context: StepContext, host: Host) -> bool:
 
 def other_balancers(context: StepContext, *names: str) -> list[Host]:
     """Return the hosts of the group ``loadbalancers`` that are not known to be down, except ``names``."""
-    return without(context.plan.reachable(context.cluster.loadbalancers), {*names, *context.balancers_down})
+    return hosts_except(context.plan.reachable(context.cluster.loadbalancers), {*names, *context.balancers_down})
 
 
 def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) -> None:

@@ -11,7 +11,7 @@ from scaler.drivers.lb import must_set_backends
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.parallel import run_each
-from scaler.steps.base import NoUndo, without
+from scaler.steps.base import NoUndo, hosts_except
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import (
     clients,
@@ -98,7 +98,7 @@ class UpdateLoadBalancers(NoUndo):
             outdated_balancers = _outdated(context, context.masters)
             set_backends(context, outdated_balancers, context.masters, former=[])
             return {}
-        former_masters = without(context.masters, {host.name for host in hosts})
+        former_masters = hosts_except(context.masters, {host.name for host in hosts})
         set_backends(context, serving_balancers(context), context.masters, former_masters)
         return {}
 
@@ -219,7 +219,7 @@ class RemoveFromLoadBalancers:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
         away = {host.name for host in hosts}
-        staying = without(context.masters, away)
+        staying = hosts_except(context.masters, away)
         set_backends(context, serving_balancers(context, away), staying, context.masters)
         return {}
 
@@ -230,7 +230,7 @@ class RemoveFromLoadBalancers:
         leaving = context.plan.leaving
         # Another leaving master that is stopped is added by its own rollback, if it has one.
         away = {master.name for master in leaving if master.name != host.name and not is_ready(context, master)}
-        masters = [*without(context.masters, {host.name, *away}), host]
+        masters = [*hosts_except(context.masters, {host.name, *away}), host]
         # The load balancer on a leaving master was not updated, so it is usually right.
         leaving_names = {master.name for master in leaving}
         read_backends(context, leaving_names)

@@ -15,7 +15,7 @@ from scaler.gateways.ssh import LostError, host_script, is_away
 from scaler.gateways.timeouts import Exact
 from scaler.model.run_state import RunState
 from scaler.preflight import refusals, warnings_in
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -44,7 +44,7 @@ class PowerOnHosts(FixedDescription):
         """Switch all hosts on first, then wait for them."""
         failures = failures_on(hosts, lambda host: _power_on(context, host))
         began = context.clock.monotonic()
-        failures |= failures_on(without(hosts, failures), lambda host: _wait_for_boot(context, host, began))
+        failures |= failures_on(hosts_except(hosts, failures), lambda host: _wait_for_boot(context, host, began))
         return _record_unusable(context, failures)
 
     def undo(self, context: StepContext, host: Host) -> None:

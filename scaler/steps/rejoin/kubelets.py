@@ -11,7 +11,7 @@ from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 from scaler.steps.workers.readiness import watched_nodes
 
@@ -50,7 +50,7 @@ class RestartKubelets(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Restart the units in parallel, and watch the Nodes."""
         failures = failures_on(hosts, lambda host: _restart_node_units(context, host))
-        restarted = [host.name for host in without(hosts, failures)]
+        restarted = [host.name for host in hosts_except(hosts, failures)]
         watcher = Watcher(context.kube, context.clock)
 
         def not_ready() -> list[str]:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.install.etcd_servers import UNIT as API_SERVER
 from scaler.steps import units
-from scaler.steps.base import FixedDescription, failures_on, without
+from scaler.steps.base import FixedDescription, failures_on, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -26,7 +26,7 @@ class StopLocalBalancer(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop the unit; later steps do not count the hosts among the load balancers."""
-        workers = without(context.cluster.workers, {host.name for host in hosts})
+        workers = hosts_except(context.cluster.workers, {host.name for host in hosts})
         context.cluster = context.cluster.model_copy(update={"workers": tuple(workers)})
         return failures_on(hosts, lambda host: units.stop(context, host, _UNIT))
 
@@ -34,7 +34,7 @@ class StopLocalBalancer(FixedDescription):
         """Give the port back to the load balancer, and count the host as a worker again."""
         units.stop(context, host, API_SERVER)
         units.start(context, host, _UNIT)
-        workers = without(context.cluster.workers, {host.name})
+        workers = hosts_except(context.cluster.workers, {host.name})
         context.cluster = context.cluster.model_copy(update={"workers": (*workers, host)})
 
 

@@ -10,7 +10,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import csrs, nodes, pods, resources
 from scaler.gateways.timeouts import limit_text
 from scaler.plan.drain.fates import describe_finalizers
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.workers import kept_marks
 from scaler.steps.workers.keep_out import keep_out
@@ -76,7 +76,7 @@ def _delete_nodes(context: StepContext, hosts: Sequence[Host], failures: Failure
     failures |= {node.name: not_planned(node) for node in found if not is_same(context.plan, node)}
     ours = [node.name for node in found if node.name not in failures]
     if not ours:
-        if deleted := without(hosts, failures):
+        if deleted := hosts_except(hosts, failures):
             delete_related(context, deleted)
         return {}
     kept_marks.keep(context.kube, context.plan.marks, [host for host in hosts if host.name in ours])

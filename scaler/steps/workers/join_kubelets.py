@@ -18,7 +18,7 @@ from scaler.model.state import Csr
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
 from scaler.steps.units import failing_units, log_excerpt
 from scaler.steps.workers.issue_credentials import delete_token_or_warn
-from scaler.steps.workers.readiness import observe, watched_nodes
+from scaler.steps.workers.readiness import record_readiness, watched_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -139,7 +139,7 @@ class _Join:
             self._ready = self._reports_ready(node)
         # A later step needs to know since when the Node has been Ready.
         ready_node = node if self._ready else None
-        observe(self._context, self.host.name, ready_node)
+        record_readiness(self._context, self.host.name, ready_node)
 
     def _describe_start_error(self, error: BaseException) -> str:
         """Return the reason for a kubelet that did not start; without a certificate, with the state of its request."""

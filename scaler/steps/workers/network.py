@@ -11,7 +11,7 @@ from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.timeouts import limit_text, scaled
-from scaler.steps.base import NoUndo, without
+from scaler.steps.base import NoUndo, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -60,7 +60,7 @@ class JoinNetwork:
         # The API may be unreachable for a moment, for example because the VIP moves.
         join = partial(driver.join, clients, hosts)
         failures = retry(context.clock, join, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
-        problems = _wait_for_network(context, clients, without(hosts, failures))
+        problems = _wait_for_network(context, clients, hosts_except(hosts, failures))
         for name, problem in problems.items():
             if problem.fatal:
                 failures[name] = f"timed out after {limit_text(READY_SECONDS)}: {problem.why}"

@@ -37,7 +37,7 @@ class PrepareHosts(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Prepare all hosts in parallel."""
-        planned = prepare_hosts.planned(context.plan)
+        planned = prepare_hosts.planned_preparations(context.plan)
         return failures_on(hosts, lambda host: _prepare(context, host, planned[host.name]))
 
 

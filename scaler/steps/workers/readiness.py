@@ -30,7 +30,7 @@ def watched_nodes(watcher: Watcher, names: Sequence[str]) -> dict[str, Node]:
     return {node.name: node for node in nodes}
 
 
-def observe(context: StepContext, name: str, node: Node | None) -> float:
+def record_readiness(context: StepContext, name: str, node: Node | None) -> float:
     """Record the state of a Node; return for how many seconds it has been Ready without an interruption."""
     if node is None or not node.ready:
         context[_READY_SINCE].pop(name, None)
@@ -59,7 +59,7 @@ def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
         nodes = watched_nodes(watcher, names)
         for name in list(unstable):
             node = nodes.get(name)
-            seconds_ready = observe(context, name, node)
+            seconds_ready = record_readiness(context, name, node)
             if seconds_ready >= STABLE_SECONDS:
                 del unstable[name]
             elif node is None:

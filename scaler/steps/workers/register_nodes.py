@@ -21,7 +21,7 @@ from scaler.model.state import Node
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps import send_ahead
-from scaler.steps.base import without
+from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.workers import startup_taint
 from scaler.steps.workers.keep_out import keep_out
@@ -66,7 +66,7 @@ class RegisterNodes:
         """Create missing Nodes, cordon those that an earlier run left, and wait for the pod CIDRs."""
         names = [host.name for host in hosts]
         existing = nodes(context.kube, names)
-        missing = without(hosts, {node.name for node in existing})
+        missing = hosts_except(hosts, {node.name for node in existing})
         # Hosts that keep their old pod CIDRs come first, before the controller manager can give these CIDRs away.
         missing.sort(key=lambda host: 0 if _kept_cidrs(context.plan, host) else 1)
         _kept_cidrs_must_be_free(context, missing)

@@ -11,7 +11,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
-from scaler.steps.base import NoUndo, run_playbook, without
+from scaler.steps.base import NoUndo, hosts_except, run_playbook
 from scaler.steps.etcd import fence
 from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
 from scaler.steps.workers import detach_host
@@ -83,7 +83,7 @@ class ResetHosts(NoUndo):
             _fill_caches(context, [host for host in existing if host.name not in failures])
         fence.delete_rules(context, [h for h in existing if h.name not in failures and plan.removes_from != "workers"])
         networks = pod_networks(context) if existing else []
-        balancers = _may_have(context, without(existing, failures), _LOCAL_BALANCER_RECEIPT)
+        balancers = _may_have(context, hosts_except(existing, failures), _LOCAL_BALANCER_RECEIPT)
         variables: dict[str, dict[str, Any]] = {
             h.name: {
                 "scaler_claim": {"cluster": context.cluster.name, "node": h.name},

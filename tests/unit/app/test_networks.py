@@ -97,7 +97,7 @@ def test_if_no_node_answers_the_network_shows_that_it_replaces_kube_proxy(
 ) -> None:
     session = sessions.session(tmp_path, hosts("n1"))
     session.fakes.ssh.machines["m1"].unreachable = True
-    monkeypatch.setattr(networks, "network", lambda *_: Network(description="cilium", replaces_proxy=True))
+    monkeypatch.setattr(networks, "read_pod_network", lambda *_: Network(description="cilium", replaces_proxy=True))
     plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     assert plan.inherited_variables == {"kube_proxy_mode": "none"}
     assert naming("kube-proxy", "SSH", "none") in plan.warnings

@@ -242,7 +242,7 @@ def test_a_pods_address_is_its_nodes_or_out_of_the_networks_own_pools(
     assert own == {name: (node.spec.pod_cidr,) for name, node in there.items()}
     calico = live.cluster.settings.model_copy(update={"cni": "calico"})
     live.cluster = live.cluster.model_copy(update={"settings": calico})
-    monkeypatch.setattr(networks, "network", lambda _: Network(cidrs=("10.8.0.0/16",)))
+    monkeypatch.setattr(networks, "read_pod_network", lambda _: Network(cidrs=("10.8.0.0/16",)))
     assert use_case._read_facts(live, "ns", there, []).pod_networks == dict.fromkeys(there, ("10.8.0.0/16",))
 
 

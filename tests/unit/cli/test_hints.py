@@ -18,6 +18,7 @@ from typer.core import TyperArgument
 from typer.testing import CliRunner
 
 import scaler
+from scaler.cli import lab
 from scaler.cli.main import app
 from scaler.cli.output import hints
 from tests.unit.cli.command_tree import ROOT, during, parsed
@@ -73,7 +74,7 @@ def _part(part: ast.expr) -> str:
 def mistakes(text: str, *, example: bool = False) -> Iterator[str]:
     """Yield why the commands in ``text`` do not run; only an ``example`` has names of its own, and its cluster."""
     with during("status --cluster 7"):
-        text = text if example else hints.for_cluster(text)
+        text = text if example else hints.add_cluster_option(text)
         found = [each[0].removeprefix("sudo ") for each in hints.commands(text)]
     own = [command for command in found if command.startswith("scaler ")]
     if len(own) != len(re.findall(rf"(?<![\w/.$-])scaler (?:{'|'.join(ROOT.commands)})(?![\w-])", text)):
@@ -103,6 +104,8 @@ def _mistake(command: str, *, example: bool) -> str:
         return f"needs one of {NEEDS_ONE_OF[name]}"
     values = [context.params[param.name] for param in context.command.params if isinstance(param, TyperArgument)]
     given = [str(each) for value in values for each in (value if isinstance(value, list | tuple) else [value]) if each]
+    if name == "lab do" and given[0] in lab._verbs():
+        del given[0]
     prose = [word for word in given if word.isalpha()]
     prose += [word for word in context.args if word in {"and", "or", "then", "to", "the"}]
     return f"takes {prose} for arguments" if prose and not example else ""
@@ -166,7 +169,7 @@ def test_a_hint_that_does_not_run_is_found(hint: str) -> None:
 )
 def test_a_command_gets_the_cluster_as_the_user_named_it(line: str, hint: str, printed: str) -> None:
     with during(line):
-        assert hints.for_cluster(hint) == printed
+        assert hints.add_cluster_option(hint) == printed
 
 
 @pytest.mark.parametrize(
@@ -184,13 +187,13 @@ def test_a_command_gets_the_cluster_as_the_user_named_it(line: str, hint: str, p
 )
 def test_other_text_is_not_changed(text: str) -> None:
     with during("status -c b"):
-        assert hints.for_cluster(text) == text
+        assert hints.add_cluster_option(text) == text
 
 
 @given(st.lists(st.sampled_from(["scaler", " status", " runs", " list", " -- ", *" ;,.:()'\"\nx"])).map("".join))
 def test_nothing_but_the_cluster_is_ever_added(text: str) -> None:
     with during("status -c b"):
-        assert hints.for_cluster(text).replace(" --cluster b", "") == text
+        assert hints.add_cluster_option(text).replace(" --cluster b", "") == text
 
 
 def test_only_the_hints_of_a_result_are_completed() -> None:

@@ -143,22 +143,24 @@ def test_a_host_with_which_a_resume_had_nothing_to_do_is_settled_though_the_resu
 
 def test_a_host_that_may_have_passed_a_committing_step_is_not_undone_unchecked() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"), done(0, "n1", "n2"), intent(1, "n1"))
-    committed = history.earlier_runs(plan("n1", "n2"), history.runs("prod")).committed()
+    committed = history.earlier_runs(plan("n1", "n2"), history.runs("prod")).reasons_not_to_undo()
     assert committed == {"n1": naming("Uncordon nodes")}
 
 
 def test_an_unknown_step_is_not_undone_unchecked() -> None:
     specs = (StepSpec(step="node_polished", hosts=("n1",)),)
     written("1", plan("n1", steps=specs), *begun("node_polished"))
-    assert history.earlier_runs(plan("n1"), history.runs("prod")).committed() == {"n1": naming("node_polished")}
+    assert history.earlier_runs(plan("n1"), history.runs("prod")).reasons_not_to_undo() == {
+        "n1": naming("node_polished")
+    }
 
 
 @pytest.mark.usefixtures("first")
 def test_a_host_that_is_ahead_of_its_runs_is_not_undone_unchecked() -> None:
     later = plan("n1", **{**MASTER, "steps": (StepSpec(step="control_plane_started", hosts=("n1",)),)})
-    committed = history.earlier_runs(later, history.runs("prod")).committed()
+    committed = history.earlier_runs(later, history.runs("prod")).reasons_not_to_undo()
     assert committed == {"n1": naming("ahead", "runs rollback")}
-    assert history.earlier_runs(plan("n1", **MASTER), history.runs("prod")).committed() == {}
+    assert history.earlier_runs(plan("n1", **MASTER), history.runs("prod")).reasons_not_to_undo() == {}
 
 
 @pytest.mark.usefixtures("first")

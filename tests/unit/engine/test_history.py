@@ -122,7 +122,7 @@ def test_a_host_that_could_not_be_rolled_back_is_incomplete() -> None:
         ("host-left", {"hosts": ("n1",), "message": "stuck"}),
     ]
     written("1", plan("n1", "n2"), *events, ended("failed"))
-    assert (only().left, only().incomplete) == ({"n1": "stuck"}, {"n1"})
+    assert (only().not_undone, only().incomplete) == ({"n1": "stuck"}, {"n1"})
 
 
 def test_a_failed_host_with_nothing_to_undo_is_not_incomplete() -> None:

@@ -59,7 +59,7 @@ def test_a_failure_to_send_ahead_fails_no_host(fakes: Fakes) -> None:
 def test_a_host_that_an_earlier_run_has_registered_gets_its_files_at_the_installation(fakes: Fakes) -> None:
     fakes.kube.add_node("n1")
     REGISTER_NODES.apply(fakes.context, fakes.hosts)
-    send_ahead.finish(fakes.context, fakes.hosts)
+    send_ahead.wait_for_transfers(fakes.context, fakes.hosts)
     assert fakes.ssh.streams == [("n2", AGENT)]
     ISSUE_CREDENTIALS.apply(fakes.context, fakes.hosts)
     INSTALL_WORKER.apply(fakes.context, fakes.hosts)
@@ -80,7 +80,7 @@ def test_each_architecture_has_its_own_files_and_its_own_worker(
 
     monkeypatch.setattr(Transfer, "run", run)
     send_ahead.start_for_nodes(fakes.context, fakes.hosts)
-    send_ahead.finish(fakes.context, fakes.hosts)
+    send_ahead.wait_for_transfers(fakes.context, fakes.hosts)
     assert runs == {("n1", "w1", "linux-amd64"), ("n2", "w2", "linux-arm64")}
 
 

@@ -9,7 +9,7 @@ from scaler import steps
 from scaler.app.change_view import section, view_of
 from scaler.cli.output.console import out, paragraph
 from scaler.cli.output.plan_view import notes, phases, result, rollback
-from scaler.cli.output.plan_view.edits import changed_hosts
+from scaler.cli.output.plan_view.edits import planned_edits
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
 from scaler.model.summaries import by_host, by_named_host, shown
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import AnyPlan, StepSpec
 
 
-__all__ = ["changed_hosts", "show", "show_rollback"]
+__all__ = ["planned_edits", "show", "show_rollback"]
 
 
 def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
@@ -47,7 +47,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     _print(phases.all_steps(plan, cluster) if verbose else phases.summary(view))
     _print(section("Preparation, which is not rolled back:", notes.preparations(view)))
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
-        edits = changed_hosts(plan, plan.steps, cluster)
+        edits = planned_edits(plan, plan.steps, cluster)
         edit_lines = _edit_lines(view, edits)
         edits_section = view.effects(edit_lines)
         _print(edits_section)
@@ -115,7 +115,7 @@ def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool
         paragraph(out(), f"  {line}", "yellow")
     for warning in prepared.plan.warnings:
         paragraph(out(), f"warning: {warning}", "yellow")
-    edits = changed_hosts(prepared.undone_plan, _undone_steps(prepared), cluster)
+    edits = planned_edits(prepared.undone_plan, _undone_steps(prepared), cluster)
     _print(section("Changes on existing hosts that are undone:", _edit_lines(view, edits)))
 
 

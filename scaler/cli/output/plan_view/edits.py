@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan, StepSpec
 
 
-def changed_hosts(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[PlannedEdit]:
+def planned_edits(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster) -> list[PlannedEdit]:
     """Return each change that the steps ``specs`` of ``plan`` make on existing hosts, with the names of the hosts."""
     partial_plan = plan.model_copy(update={"steps": tuple(specs)})
     common_edits = _common_edits(partial_plan, cluster)

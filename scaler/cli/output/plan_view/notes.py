@@ -108,7 +108,7 @@ def inherited_marks(view: ChangeView) -> Iterator[str]:
 def preparations(view: ChangeView) -> Iterator[str]:
     """Yield a line "HOSTS: PREPARATION" for each group of hosts that get the same preparation."""
     hosts_by_text: dict[str, list[str]] = {}
-    preparation_by_host = prepare_hosts.planned(view.plan)
+    preparation_by_host = prepare_hosts.planned_preparations(view.plan)
     for name, preparation in preparation_by_host.items():
         # The preparation of a host that must boot first is not known yet.
         text = preparation.text if preparation else "after its boot, turn swap off and install packages, if needed"

@@ -145,7 +145,7 @@ def host_lines(view: ChangeView) -> Iterator[str]:
     If the plan sets the number of workers (it has a ``sizing``), also yield lines about the nodes that stay.
     """
     sizing: Sizing | None = getattr(view.plan, "sizing", None)
-    command_specific_remarks = view.roles()
+    command_specific_remarks = view.host_remarks()
     remarks = command_specific_remarks or _default_remarks(view.plan, sizing)
     hosts = view.listed_hosts()
     limit = len(hosts) if view.verbose else FEW

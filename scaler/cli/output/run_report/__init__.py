@@ -74,7 +74,7 @@ def render(cluster: str, run: Run, known: History, now: datetime) -> str:
         counts=counts,
         later=[known.runs[name] for name in later],
         moves=list(_moves(known.next_step(run) or _after_complete_run(run, later))),
-        notes=[hints.for_cluster(str(each)) for each in notes] if isinstance(notes, list) else [],
+        notes=[hints.add_cluster_option(str(each)) for each in notes] if isinstance(notes, list) else [],
         failures=_reasons(event for event in events if event.kind == "host-failed"),
         left=_reasons(event for event in events if event.kind == "host-left"),
         continued=sorted({name for names in (run.continues or {}).values() for name in names}),
@@ -97,7 +97,7 @@ def _after_complete_run(run: Run, later: Sequence[str]) -> str:
 
 
 def _moves(hint: str) -> Iterator[NextMove]:
-    hint, position = hints.for_cluster(hint), 0
+    hint, position = hints.add_cluster_option(hint), 0
     for found in [*hints.commands(hint), None]:
         if text := hint[position : found.start() if found else None].strip(" ,;"):
             yield NextMove(text)
@@ -109,7 +109,7 @@ def _moves(hint: str) -> Iterator[NextMove]:
 def _reasons(events: Iterable[Event]) -> list[StepReason]:
     by_step = defaultdict[str, list[tuple[str, str]]](list)
     for event in events:
-        by_step[event.step] += [(host, hints.for_cluster(event.message)) for host in event.hosts]
+        by_step[event.step] += [(host, hints.add_cluster_option(event.message)) for host in event.hosts]
     return [StepReason(step, group) for step, messages in by_step.items() for group in similar(messages)]
 
 

@@ -40,7 +40,7 @@ class Lane(NamedTuple):
 def host_state(run: Run, host: str) -> HostState:
     """Return how ``run`` left ``host``."""
     states: tuple[tuple[HostState, bool], ...] = (
-        ("left", host in run.left),
+        ("left", host in run.not_undone),
         ("rolled-back", host in run.undone),
         # The plan of a rollback has no steps, so every host would count as finished.
         ("done", host in run.finished and (bool(run.begun) or run.status == "done")),

@@ -11,7 +11,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import APISERVER, ETCD, Restarts
 from scaler.plan import may_stop
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.control_plane.api_servers import is_ready, must_be_ready
 from scaler.steps.control_plane.restart import HostRestart
 
@@ -55,7 +55,9 @@ def _restart_in_turn(context: StepContext, host: Host, *, interrupted: bool) -> 
     services = Restarts(context, host)
     # A member that is down is only started, which cannot cost the quorum.
     stops_member = ETCD in services.pending and not services.is_down(ETCD)
-    restart = HostRestart(context, host, may_stop.RESTART, stops_member=stops_member, may_be_disabled=interrupted)
+    restart = HostRestart(
+        context, host, may_stop.RESTART, stops_member=stops_member, may_have_disabled_masters=interrupted
+    )
 
     def restart_control_plane() -> None:
         services.restart([ETCD])
@@ -108,8 +110,8 @@ class RecoverControlPlane(FixedDescription, NoUndo):
             own.verify()
 
         failures = failures_on(hosts, replace)
-        failures |= failures_on(without(hosts, failures), restart_member)
-        masters = [host for host in without(hosts, {*failures, *ready}) if context.is_master(host)]
+        failures |= failures_on(hosts_except(hosts, failures), restart_member)
+        masters = [host for host in hosts_except(hosts, {*failures, *ready}) if context.is_master(host)]
         return failures | failures_on(masters, restart_master)
 
 

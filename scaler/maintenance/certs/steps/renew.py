@@ -8,7 +8,7 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import Restarts
-from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -110,7 +110,7 @@ class DeletePrevious(FixedDescription, NoUndo):
         if ends := [each.ends for each in due if each.kind == "ca"]:
             context.postpone("CA", f"before {min(ends):%Y-%m-%d}, {_COPIES}")
         files.forget(context, None, of_all_runs=True)
-        reached = without(hosts, context.later)
+        reached = hosts_except(hosts, context.later)
         return on_reachable(context, reached, lambda host: files.forget(context, host, of_all_runs=True))
 
 

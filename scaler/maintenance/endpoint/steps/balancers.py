@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.maintenance.endpoint.steps.edits import change_in, is_final
 from scaler.maintenance.endpoint.steps.kubeconfigs import move_all_back
-from scaler.steps.base import FixedDescription, without
+from scaler.steps.base import FixedDescription, hosts_except
 from scaler.steps.load_balancers.install import install_balancers, undo_install
 
 if TYPE_CHECKING:
@@ -26,7 +26,9 @@ class SetUpBalancers(FixedDescription):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the load balancers."""
         change = change_in(context.plan)
-        install_balancers(context, change.applied_to(context.cluster, hosts), without(context.masters, change.away))
+        install_balancers(
+            context, change.applied_to(context.cluster, hosts), hosts_except(context.masters, change.away)
+        )
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:

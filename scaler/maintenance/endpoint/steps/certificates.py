@@ -94,7 +94,7 @@ def _load(context: StepContext, host: Host) -> None:
         return any(each.source == "served" and APISERVER in each.stale for each in entries)
 
     interrupted = any(fact.get("host") == host.name for fact in context.earlier_facts)
-    restart = HostRestart(context, host, may_stop.RESTART, may_be_disabled=interrupted)
+    restart = HostRestart(context, host, may_stop.RESTART, may_have_disabled_masters=interrupted)
     if wait_while(context.clock, is_stale, timeout=RELOAD_SECONDS, every=1.0):
         context.note({"intent": "restart", "host": host.name})
         service = files.read(context, host).services[APISERVER]

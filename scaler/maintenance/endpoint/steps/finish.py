@@ -14,7 +14,7 @@ from scaler.maintenance.certs.steps.renew import on_reachable
 from scaler.maintenance.endpoint.steps import edits
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.departure import Departure, group_hosts
-from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -36,12 +36,12 @@ class FinishMove(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Report, and delete the records."""
-        change, reached = edits.change_in(context.plan), without(hosts, context.later)
+        change, reached = edits.change_in(context.plan), hosts_except(hosts, context.later)
         for name in change.away:
             context.postpone(name, f"it was left out; as soon as it runs: {change.command}")
         for name in change.former_balancers:
             context.postpone(name, f"once no client uses its load balancer: scaler remove-loadbalancer {name}")
-        for master in without(context.masters, change.balancers) if change.on_masters else ():
+        for master in hosts_except(context.masters, change.balancers) if change.on_masters else ():
             context.postpone(master.name, f"to let it hold the VIP: scaler add-loadbalancer {master.name}")
         for name in _masters_lacking_members(context, change):
             context.postpone(name, f"its --etcd-servers lacks members; to add them: scaler add-master {name}")
@@ -62,7 +62,7 @@ def _masters_lacking_members(context: StepContext, change: EndpointChange) -> It
     add-master does not restart an API server while it is the endpoint.
     """
     members = {client_url(host) for host in context.cluster.etcd}
-    masters = [master for master in without(context.masters, change.away) if change.name not in master.aliases]
+    masters = [master for master in hosts_except(context.masters, change.away) if change.name not in master.aliases]
     for name, flags in on_each(masters, partial(running.read_flags, context.ssh)).items():
         if not isinstance(flags, ScalerError) and flags.etcd_servers and set(flags.etcd_servers) < members:
             yield name
@@ -70,7 +70,7 @@ def _masters_lacking_members(context: StepContext, change: EndpointChange) -> It
 
 def _direct_clients(context: StepContext, change: EndpointChange) -> set[tuple[str, str]]:
     cluster, port = context.cluster, context.cluster.settings.api_server_port
-    masters = [master for master in without(context.masters, change.away) if change.name not in master.aliases]
+    masters = [master for master in hosts_except(context.masters, change.away) if change.name not in master.aliases]
     balancers = [each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)]
     search = Departure(cluster, tuple(masters), {}, {}, {change.name}, {*balancers, *change.former_balancers})
 

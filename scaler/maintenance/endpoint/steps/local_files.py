@@ -17,7 +17,7 @@ from scaler.install.reference.endpoint import with_server
 from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.references import former_servers, mentions
 from scaler.model.endpoints import split_host_port
-from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.cluster.inventory import move_hosts
 
 if TYPE_CHECKING:
@@ -79,15 +79,15 @@ def _edit(
         endpoint.write_files(variables, write=write)
         # The variables can be in the file with the hosts, whose groups are written only if nobody else has edited it.
         digest = inventory.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
-        if joining := without(target.loadbalancers, {host.name for host in cluster.loadbalancers}):
+        if joining := hosts_except(target.loadbalancers, {host.name for host in cluster.loadbalancers}):
             moved = move_hosts(
                 cluster.model_copy(update={"hosts_digest": digest}), joining, "loadbalancers", write=write
             )
             digest = moved if write else digest
-        if leaving := without(cluster.loadbalancers, change.balancers):
+        if leaving := hosts_except(cluster.loadbalancers, change.balancers):
             present = cluster.model_copy(update={"hosts_digest": digest})
             digest = inventory.leave(present, leaving, (), ["loadbalancers"], write=write)
-    standby = (*without(cluster.standby, {host.name for host in joining}), *without(leaving, target.hosts()))
+    standby = (*hosts_except(cluster.standby, {host.name for host in joining}), *hosts_except(leaving, target.hosts()))
     files += [*variables, *([cluster.hosts_file] if joining or leaving else [])]
     return target.model_copy(update={"hosts_digest": digest, "standby": standby}), files
 

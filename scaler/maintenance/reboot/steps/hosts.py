@@ -20,7 +20,7 @@ from scaler.model.base import Value
 from scaler.model.run_state import RunState
 from scaler.plan.plan import Reboots
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
-from scaler.steps.etcd.health import converge
+from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 
 if TYPE_CHECKING:
@@ -203,7 +203,7 @@ def _wait(context: StepContext, host: Host) -> None:
         raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console" + lost)
     context.answered.add(host.name)
     if host.name in context.plan.identities and (
-        why := converge(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)
+        why := retry_until_done(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)
     ):
         why = f"it has booted, and is not Ready after {limit_text(READY_SECONDS)}: {why}{failing_units(context, host)}"
         raise StepError(why, hint=f"see journalctl --boot -u kubelet on {host.name}")

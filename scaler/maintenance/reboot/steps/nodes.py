@@ -11,7 +11,7 @@ from scaler.plan.plan import Drain
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
 from scaler.steps.drain.evicted import EVICTED, forget_hint
-from scaler.steps.etcd.health import converge
+from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
@@ -56,7 +56,9 @@ class UncordonAfterReboot(FixedDescription, NoUndo):
         seconds, evicted = (context.plan.drain or Drain()).timeout, context[EVICTED]
 
         def wait(host: Host) -> None:
-            if down := converge(context.clock, lambda: evicted.missing(host.name), timeout=Exact(seconds), every=1.0):
+            if down := retry_until_done(
+                context.clock, lambda: evicted.missing(host.name), timeout=Exact(seconds), every=1.0
+            ):
                 why = f"pods are not Ready {seconds} s after it was uncordoned: {down}"
                 raise StepError(why, hint=forget_hint(host.name))
 

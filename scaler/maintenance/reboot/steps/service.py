@@ -10,7 +10,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.plan import may_stop
 from scaler.steps.base import NoUndo
 from scaler.steps.control_plane.restart import HostRestart
-from scaler.steps.etcd.health import converge
+from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.load_balancers import backends
 from scaler.steps.load_balancers.vip import MOVE_VIP, why_vip_stays
 
@@ -27,13 +27,13 @@ BACK_SECONDS = 300.0
 class _Reboot(HostRestart):
     """A restart of everything on a host, its load balancer included."""
 
-    def __init__(self, context: StepContext, host: Host, *, may_be_disabled: bool = False) -> None:
+    def __init__(self, context: StepContext, host: Host, *, may_have_disabled_masters: bool = False) -> None:
         super().__init__(
             context,
             host,
             may_stop.REBOOT,
             stops_member=any(member.name == host.name for member in context.cluster.etcd),
-            may_be_disabled=may_be_disabled,
+            may_have_disabled_masters=may_have_disabled_masters,
             member_seconds=BACK_SECONDS,
             api_server_seconds=BACK_SECONDS,
         )
@@ -53,7 +53,7 @@ def why_needed(context: StepContext, host: Host) -> str:
 
 def must_be_spared(context: StepContext, host: Host) -> None:
     """Wait a moment until the cluster can do without ``host``; raises GuardError if it cannot."""
-    _Reboot(context, host).guard()
+    _Reboot(context, host).wait_until_safe_to_stop()
 
 
 class TakeOutOfService:
@@ -78,7 +78,7 @@ class TakeOutOfService:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Enable the host and start Keepalived again."""
-        _Reboot(context, host, may_be_disabled=True).recover()
+        _Reboot(context, host, may_have_disabled_masters=True).enable_masters_left_disabled()
         MOVE_VIP.undo(context, host)
 
 
@@ -99,9 +99,9 @@ class PutInService(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait for each of its roles."""
         for host in hosts:
-            reboot = _Reboot(context, host, may_be_disabled=True)
+            reboot = _Reboot(context, host, may_have_disabled_masters=True)
             reboot.verify()
-            if why := converge(context.clock, partial(_put_back, reboot), timeout=BACK_SECONDS, every=1.0):
+            if why := retry_until_done(context.clock, partial(_put_back, reboot), timeout=BACK_SECONDS, every=1.0):
                 why = f"it does not serve after {limit_text(BACK_SECONDS)}: {why}"
                 raise StepError(why, hint=f"run systemctl --failed on {host.name}")
             MOVE_VIP.undo(context, host)

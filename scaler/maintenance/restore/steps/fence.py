@@ -19,7 +19,7 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files, on_each
 from scaler.maintenance.restore.steps.data import installed_on, restore_of
 from scaler.model import edited_files
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.etcd.fence import block
 from scaler.steps.etcd.health import client_url
 from scaler.steps.load_balancers.backends import clients, driver_of, reachable_balancers
@@ -127,7 +127,7 @@ class RebuildVip(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the load balancer as the only one; the lost hosts stay its peers."""
         cluster = context.cluster
-        masters = (*without(cluster.masters, {*context.plan.dead, *(host.name for host in hosts)}), *hosts)
+        masters = (*hosts_except(cluster.masters, {*context.plan.dead, *(host.name for host in hosts)}), *hosts)
         target = cluster.model_copy(update={"loadbalancers": tuple(hosts), "masters": masters})
         install_balancers(replace(context, cluster=target), target, masters)
         _keep_vip(context, hosts)

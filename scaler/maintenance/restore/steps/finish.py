@@ -17,7 +17,7 @@ from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
 from scaler.plan.endpoint import find_owner
 from scaler.plan.quorum import tolerance
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.workers.one_pod import start_pod
 
@@ -114,9 +114,9 @@ class FinishRestore(FixedDescription, NoUndo):
 def _node_differences(context: StepContext) -> Iterator[tuple[str, str]]:
     cluster = context.cluster
     nodes = {node.name: node for node in kube.node_metadata(context.kube)}
-    for host in without(cluster.working(), nodes):
+    for host in hosts_except(cluster.working(), nodes):
         yield host.name, f"it is a worker, but the data has no Node for it: scaler add-node {host.name}"
-    for host in without(cluster.masters if cluster.settings.masters_are_nodes else (), nodes):
+    for host in hosts_except(cluster.masters if cluster.settings.masters_are_nodes else (), nodes):
         yield host.name, f"it is a master, but the data has no Node for it: scaler add-master {host.name}"
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     for name, node in nodes.items():
@@ -142,7 +142,7 @@ def _member_differences(context: StepContext) -> Iterator[tuple[str, str]]:
     group = "masters" if cluster.own_etcd else "etcd"
     for name in restore.fenced.values():
         yield name, "it is fenced, and still has the old data and its keys: reinstall it before it is switched on"
-    for host in without((*cluster.masters, *without(cluster.etcd, restore.masters)), restore.members):
+    for host in hosts_except((*cluster.masters, *hosts_except(cluster.etcd, restore.masters)), restore.members):
         remove = f"scaler {REMOVE_COMMANDS['masters' if host in cluster.masters else 'etcd']} {host.name} --allow-even"
         if host.name in context.plan.dead:
             yield host.name, f"it is lost, and still in the cluster: {remove} --dead"

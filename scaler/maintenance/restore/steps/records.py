@@ -11,7 +11,7 @@ from scaler.gateways.kube.lease import LeaseChangedError
 from scaler.maintenance.restore.recipe import new_balancers
 from scaler.maintenance.restore.steps.data import restore_of
 from scaler.plan.plan import RecordedIdentity
-from scaler.steps.base import FixedDescription, NoUndo, without
+from scaler.steps.base import FixedDescription, NoUndo, hosts_except
 from scaler.steps.cluster.inventory import move_hosts
 from scaler.steps.workers.delete_nodes import delete_related
 from scaler.steps.workers.network import LEAVE_NETWORK
@@ -82,8 +82,8 @@ class WriteRebuiltHosts(FixedDescription, NoUndo):
             cluster, new = context.cluster, [host for host in hosts if host.name in names]
             if new:
                 digest = move_hosts(cluster, new, group, write=True)
-                listed = (*without(getattr(cluster, group), names), *new)
-                standby = tuple(without(cluster.standby, names))
+                listed = (*hosts_except(getattr(cluster, group), names), *new)
+                standby = tuple(hosts_except(cluster.standby, names))
                 context.cluster = cluster.model_copy(update={"hosts_digest": digest, group: listed, "standby": standby})
         return {}
 

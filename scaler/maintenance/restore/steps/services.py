@@ -18,7 +18,7 @@ from scaler.plan.quorum import quorum
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
-from scaler.steps.etcd.health import client_url, converge, data_difference
+from scaler.steps.etcd.health import client_url, data_difference, retry_until_done
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -156,7 +156,7 @@ class StartMembers(FixedDescription, NoUndo):
                 return f"{len(state.healthy)} of {len(state.voting_members)} members are healthy"
             return data_difference(context.etcd, state)
 
-        if why := converge(context.clock, why_unhealthy, timeout=QUORUM_SECONDS, every=0.5):
+        if why := retry_until_done(context.clock, why_unhealthy, timeout=QUORUM_SECONDS, every=0.5):
             logs = "".join(units.log_excerpt(context, host, ETCD_UNIT) for host in hosts)
             raise StepError(
                 f"etcd is not healthy after {limit_text(QUORUM_SECONDS)}: {why}{logs}",

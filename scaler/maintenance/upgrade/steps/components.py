@@ -13,7 +13,7 @@ from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import COMPONENTS, project_of
 from scaler.model.versions import parts
 from scaler.steps import units
-from scaler.steps.base import run_playbook, without
+from scaler.steps.base import hosts_except, run_playbook
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -74,7 +74,7 @@ def install(context: StepContext, hosts: Sequence[Host], among: Collection[str])
         for host in hosts
         if isinstance(each := kept[host.name], _Kept)
     }
-    return failures | (run_playbook(context, PLAYBOOK, "workers", without(hosts, failures), own) if own else {})
+    return failures | (run_playbook(context, PLAYBOOK, "workers", hosts_except(hosts, failures), own) if own else {})
 
 
 def read_units(context: StepContext, host: Host, among: Collection[str]) -> list[collect.Unit]:

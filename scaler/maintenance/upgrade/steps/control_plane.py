@@ -40,7 +40,9 @@ def why_needed(context: StepContext, host: Host, *, stops_member: bool) -> str:
 
 
 def _member_restart(context: StepContext, host: Host) -> HostRestart:
-    return HostRestart(context, host, may_stop.UPGRADE, stops_member=True, moves_leader=True, may_be_disabled=True)
+    return HostRestart(
+        context, host, may_stop.UPGRADE, stops_member=True, moves_leader=True, may_have_disabled_masters=True
+    )
 
 
 class _ApiServerUpgrade(HostRestart):
@@ -156,7 +158,7 @@ class UpgradeApiServer(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Upgrade the API server on the only host."""
         (host,) = hosts
-        restart = _ApiServerUpgrade(context, host, may_stop.UPGRADE, may_be_disabled=True)
+        restart = _ApiServerUpgrade(context, host, may_stop.UPGRADE, may_have_disabled_masters=True)
         install = partial(_install_and_restart, context, host, API_SERVER)
         failures = restart.run(install, partial(_roll_back, context, host, API_SERVER, restart.verify))
         components.forget(context, host, API_SERVER)
@@ -207,7 +209,7 @@ class RecoverUpgrade(FixedDescription, NoUndo):
             start = partial(components.restart, context, host, MEMBER, new=False)
             rolled_back |= _member_restart(context, host).finish(start, partial(_repair_member, context, host))
         if own.among(API_SERVER):
-            restart = HostRestart(context, host, may_stop.UPGRADE, may_be_disabled=True)
+            restart = HostRestart(context, host, may_stop.UPGRADE, may_have_disabled_masters=True)
             start = partial(components.restart, context, host, API_SERVER, new=False)
             rolled_back |= restart.finish(start, partial(_roll_back, context, host, API_SERVER, restart.verify))
         for reason in rolled_back.values():

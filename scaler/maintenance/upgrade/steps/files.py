@@ -17,7 +17,7 @@ from scaler.install.transfer import HostFile, from_store
 from scaler.maintenance.upgrade.steps import components
 from scaler.model.upgrade import COMPONENTS
 from scaler.steps import send_ahead
-from scaler.steps.base import FixedDescription, NoUndo, failures_on, without
+from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -54,8 +54,8 @@ class StageBinaries(FixedDescription, NoUndo):
             return send_ahead.install(context, components.PLAYBOOK, "workers", group, own)
 
         # Writes of the cluster wait if the disks of most members are busy.
-        others = without(hosts, {host.name for host in context.cluster.etcd})
-        turns = [*([host] for host in without(hosts, {host.name for host in others})), others]
+        others = hosts_except(hosts, {host.name for host in context.cluster.etcd})
+        turns = [*([host] for host in hosts_except(hosts, {host.name for host in others})), others]
         return next(filter(None, map(stage, turns)), {})
 
 

@@ -13,8 +13,8 @@ from scaler.gateways.timeouts import limit_text
 from scaler.maintenance.upgrade.steps import components
 from scaler.model.upgrade import NODE
 from scaler.model.versions import parts
-from scaler.steps.base import FixedDescription, failures_on, without
-from scaler.steps.etcd.health import converge
+from scaler.steps.base import FixedDescription, failures_on, hosts_except
+from scaler.steps.etcd.health import retry_until_done
 from scaler.steps.units import failing_units
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ class UpgradeNode(FixedDescription):
             _must_work(context, host)
 
         failures = components.install(context, hosts, NODE)
-        return failures | failures_on(without(hosts, failures), restart)
+        return failures | failures_on(hosts_except(hosts, failures), restart)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Restore the previous files; raises StepError if the node does not work with them."""
@@ -57,7 +57,7 @@ class UpgradeNode(FixedDescription):
 
 def _must_work(context: StepContext, host: Host) -> None:
     """Wait until the node works with its installed versions; raises StepError if it does not."""
-    why = converge(context.clock, partial(_why_not_working, context, host), timeout=READY_SECONDS, every=1.0)
+    why = retry_until_done(context.clock, partial(_why_not_working, context, host), timeout=READY_SECONDS, every=1.0)
     if not why:
         return
     # A unit that does not run explains more than the state of the Node.

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 @pytest.fixture
 def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    build = add_master.MasterBuild(early_node=add_node.TEMPLATES, late_node=None)
+    build = add_master.MasterBuild(early_node=add_node.BUILD_FROM_TEMPLATES, late_node=None)
     monkeypatch.setattr(TemplateMasters, "prepare_build", lambda *_: build)
     monkeypatch.setattr(TemplateMasters, "end_test_start", lambda *_: None)
     return FakeControlPlane(tmp_path, "m2", "m3")

@@ -55,7 +55,7 @@ def finished_runs(machines: Controllers, count: int) -> list[str]:
 @pytest.fixture
 def three_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (upload, download):
-        monkeypatch.setattr(module, "KEPT", 3)
+        monkeypatch.setattr(module, "KEPT_JOURNAL_COUNT", 3)
 
 
 def test_both_journals_are_current_before_each_step_and_fact(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

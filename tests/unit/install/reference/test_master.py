@@ -14,7 +14,7 @@ from scaler.model import setting_lines
 from scaler.model.etcd import EtcdState, Member, MemberStatus
 from scaler.pki import alike
 from scaler.pki.certificates import Pair, alternative_names
-from scaler.steps.etcd.health import refuse_add
+from scaler.steps.etcd.health import addition_refusal
 from tests.unit.examples import N1, N2
 
 
@@ -60,15 +60,15 @@ def test_the_size_of_the_database_is_compared_with_the_members_quota(quota: int,
         {"header": {"member_id": 1}, "version": "3.5.9", "dbSize": 3 << 30, "leader": 1}
     )
     state = EtcdState(members=(Member(id=1, name="a"),), status={1: status}, healthy=frozenset({1}), quota=quota)
-    assert bool(refuse_add(state, ())) is refused
+    assert bool(addition_refusal(state, ())) is refused
 
 
 def test_the_quota_that_a_member_reports_counts_before_the_inventorys() -> None:
     status = MemberStatus.model_validate({"dbSize": 1800 << 20, "dbSizeQuota": 8 << 30, "leader": 1})
     state = EtcdState(members=(Member(id=1, name="a"),), status={1: status}, healthy=frozenset({1}))
-    assert refuse_add(state, ()) is None
+    assert addition_refusal(state, ()) is None
     small = {1: status.model_copy(update={"quota": 2 << 30})}
-    assert refuse_add(state.model_copy(update={"status": small, "quota": 8 << 30}), ())
+    assert addition_refusal(state.model_copy(update={"status": small, "quota": 8 << 30}), ())
 
 
 @pytest.mark.parametrize(

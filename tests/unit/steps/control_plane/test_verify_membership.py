@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import StepError, UnreachableError
 from scaler.steps.control_plane import membership
-from scaler.steps.control_plane.membership import SECONDS
+from scaler.steps.control_plane.membership import TIMEOUT_SECONDS
 from scaler.steps.control_plane.membership import VERIFY_MEMBERSHIP as STEP
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.fakes.etcd import FakeMember
@@ -101,7 +101,7 @@ def test_a_list_that_differs_is_reported_with_the_hosts_it_lacks(
     with pytest.raises(StepError) as caught:
         STEP.apply(plane.context, [])
     assert expected in caught.value.message
-    assert plane.fakes.clock.monotonic() >= SECONDS
+    assert plane.fakes.clock.monotonic() >= TIMEOUT_SECONDS
 
 
 def test_a_backend_that_missed_one_check_is_read_again(
@@ -147,7 +147,7 @@ def test_what_is_left_for_later_is_not_queried(local: FakeControlPlane) -> None:
 
 def test_before_a_change_local_balancers_are_not_queried(local: FakeControlPlane) -> None:
     local.fakes.ssh.machines["w2"].unreachable = True
-    table = rows(membership.inspect(local.context, everywhere=False))
+    table = rows(membership.inspect(local.context, query_workers=False))
     assert not [title for title in table if title.startswith("backends")]
     assert local.context.balancers_down == {}
 

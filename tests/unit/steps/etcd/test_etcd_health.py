@@ -191,7 +191,7 @@ def test_an_unanswered_request_for_alarms_is_no_alarm(etcd: FakeEtcd, monkeypatc
 def test_members_that_name_different_leaders_are_refused(etcd: FakeEtcd) -> None:
     seen = etcd.inspect()
     status = {**seen.status, 2: MemberStatus.model_validate({**seen.status[2].model_dump(by_alias=True), "leader": 2})}
-    refusal = etcd_health.refuse_add(seen.model_copy(update={"status": status}), ())
+    refusal = etcd_health.addition_refusal(seen.model_copy(update={"status": status}), ())
     assert refusal is not None
     assert refusal.text == "the voting members do not agree on a leader"
 

@@ -7,7 +7,7 @@ import pytest
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ansible.playbooks import NO_RESULT, UNREACHABLE, Lost
 from scaler.gateways.ssh import HostKeyError, SshResult, SudoError
-from scaler.steps.base import PLAYS, run_playbook
+from scaler.steps.base import PLAYBOOK_ATTEMPTS, run_playbook
 from tests.fakes.context import Fakes, hosts
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ def test_a_host_that_reboots_is_lost_while_it_goes_down_and_again_later(playing:
 def test_a_host_that_is_lost_repeatedly_fails(playing: Playing) -> None:
     playing.reasons["n1"] = [LOST] * 9
     assert playing.play() == {"n1": LOST}
-    assert playing.names().count("n1") == PLAYS
+    assert playing.names().count("n1") == PLAYBOOK_ATTEMPTS
 
 
 def test_a_failure_after_the_reconnection_is_reported(playing: Playing) -> None:

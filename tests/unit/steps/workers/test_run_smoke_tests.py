@@ -118,7 +118,7 @@ def test_a_node_that_never_stops_flapping_fails(fakes: Fakes, condition: Callabl
 
 def test_the_time_since_the_join_counts_for_staying_ready(fakes: Fakes) -> None:
     for node in nodes(fakes.kube, ["n1", "n2"]):
-        readiness.observe(fakes.context, node.name, node)
+        readiness.record_readiness(fakes.context, node.name, node)
     fakes.clock.sleep(readiness.STABLE_SECONDS)
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert fakes.clock.monotonic() == readiness.STABLE_SECONDS
