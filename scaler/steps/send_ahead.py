@@ -48,8 +48,8 @@ def start(context: StepContext, hosts: Sequence[Host], list_files: ListFiles, *,
             if error:
                 context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
 
-    lock_path_by_host = context[SEND_LOCKS]
-    hosts_without_transfer = [host for host in hosts if host.name not in lock_path_by_host]
+    names_with_transfer = set(context[SEND_LOCKS])
+    hosts_without_transfer = [host for host in hosts if host.name not in names_with_transfer]
     for arch, targets in _group_by_arch(context, hosts_without_transfer).items():
         lock_descriptor, lock_path = tempfile.mkstemp(prefix="sending-", dir=context.scratch)
         fcntl.flock(lock_descriptor, fcntl.LOCK_EX)
@@ -85,7 +85,8 @@ def _send(
     transfer = Transfer(
         context.ssh, context.cluster.settings, files, context.say_in_any_step, beside_etcd=hosts_run_etcd
     )
-    for warning in transfer.run(hosts, source_worker):
+    warnings = transfer.run(hosts, source_worker)
+    for warning in warnings:
         context.warn(warning)
     add_measure(context, "payload_bytes", transfer.sent.done)
     add_measure(context, "downloaded_bytes", transfer.downloaded.done)

@@ -44,24 +44,27 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
     down_hosts = [host for host in context.cluster.loadbalancers if host.name in down]
     if not down_hosts or context.cluster.settings.balancer_on_each_node:
         return
-    names = ", ".join(host.name for host in down_hosts)
-    others = other_balancers(context, *down.keys())
+    down_names = ", ".join(host.name for host in down_hosts)
+    remaining_balancers = other_balancers(context, *down.keys())
     any_unreachable = any(isinstance(cause, UnreachableError) for cause in down.values())
     error_type = UnreachableError if any_unreachable else StepError
-    causes = "".join(f"\n{cause.with_hint}" for cause in down.values())
-    if not others:
+    error_text = "".join(f"\n{cause.with_hint}" for cause in down.values())
+    if not remaining_balancers:
         raise error_type(
-            f"no load balancer can be changed:{causes}",
-            hint=f"repair {names}, or set up a new load balancer: scaler add-loadbalancer HOST",
+            f"no load balancer can be changed:{error_text}",
+            hint=f"repair {down_names}, or set up a new load balancer: scaler add-loadbalancer HOST",
         )
     why_in_use = wait_while(
-        context.clock, lambda: _why_in_use(context, down_hosts, others), timeout=TAKEOVER_SECONDS, every=1.0
+        context.clock,
+        lambda: _why_in_use(context, down_hosts, remaining_balancers),
+        timeout=TAKEOVER_SECONDS,
+        every=1.0,
     )
     if why_in_use:
         vip_advice = " while Keepalived runs on the others" if context.cluster.settings.vip else ""
         raise error_type(
-            f"{names} cannot be left out of this change, since {why_in_use}; the last contact failed:{causes}",
-            hint=f"repair {names}, or power off {names}{vip_advice}; then run the same command again",
+            f"{down_names} cannot be left out of this change, since {why_in_use}; the last contact failed:{error_text}",
+            hint=f"repair {down_names}, or power off {down_names}{vip_advice}; then run the same command again",
         )
 
 

@@ -55,8 +55,8 @@ class ValidateLoadBalancers(NoUndo):
         masters = [*context.masters, *hosts]
         failures = _validate(context, balancers, masters)
         # A lost connection says nothing about the configuration.
-        rejections = [why for why in failures.values() if not is_lost(why)]
-        if rejections:
+        configuration_was_rejected = any(not is_lost(why) for why in failures.values())
+        if configuration_was_rejected:
             raise StepError("\n".join(f"{name}: {why}" for name, why in failures.items()))
         return {}
 
@@ -92,9 +92,9 @@ class UpdateLoadBalancers(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
-        is_repair = not context.plan.adds_to
-        if is_repair:
-            # A repair adds no host, so there is nothing to restore.
+        plan_adds_hosts = bool(context.plan.adds_to)
+        if not plan_adds_hosts:
+            # The plan is a repair, so there are no former backends to restore.
             outdated_balancers = _outdated(context, context.masters)
             set_backends(context, outdated_balancers, context.masters, former=[])
             return {}

@@ -46,12 +46,13 @@ def report(context: RunContext, names: Sequence[str], *, were_tainted: bool = Fa
     try:
         running_daemonsets = daemonsets.running(context.kube)
 
-        def refresh_and_check_for_delay() -> bool:
+        def poll_for_delayed_pods() -> bool:
+            """Read the unready pods again; return whether a pod that the taint has delayed is still starting."""
             unready_by_node.update(_read_unready(context.kube, running_daemonsets, names))
             return _any_delayed_by_taint(unready_by_node, running_daemonsets)
 
         # The pods are read at least once, even with a timeout of 0.
-        wait_while(context.clock, refresh_and_check_for_delay, timeout=timeout, every=0.5)
+        wait_while(context.clock, poll_for_delayed_pods, timeout=timeout, every=0.5)
     except ScalerError as e:
         node_list = shown(host_list(names))
         context.warn(f"the pods of DaemonSets are not checked on {node_list}: {e.message}")
@@ -147,25 +148,27 @@ def _untaint(kube: Kube, name: str) -> None:
         kube.untaint(node, STARTUP_TAINT)
 
 
-def _read_unready(kube: Kube, running: Sequence[SiteDaemonSet], names: Sequence[str]) -> dict[str, list[UnreadyPod]]:
-    """Return, by node, the pods of the ``running`` DaemonSets that are not Ready; raises the first error."""
-    if not running or not names:
+def _read_unready(
+    kube: Kube, running_daemonsets: Sequence[SiteDaemonSet], names: Sequence[str]
+) -> dict[str, list[UnreadyPod]]:
+    """Return, by node, the pods of ``running_daemonsets`` that are not Ready; raises the first error."""
+    if not running_daemonsets or not names:
         return {}
     node_by_name = {node.name: node for node in nodes(kube, names)}
 
     def read_unready_pods(name: str) -> list[UnreadyPod]:
-        return daemonsets.unready_pods(kube, running, node_by_name[name])
+        return daemonsets.unready_pods(kube, running_daemonsets, node_by_name[name])
 
     pods_or_errors = run_each(list(node_by_name), read_unready_pods, at_once=_NODES_AT_ONCE)
-    unready = {}
+    unready_by_node = {}
     for name in names:
         if name not in node_by_name:
             raise ScalerError(f"the Node {name} was deleted")
         result = pods_or_errors[name]
         if isinstance(result, ScalerError):
             raise result
-        unready[name] = result
-    return unready
+        unready_by_node[name] = result
+    return unready_by_node
 
 
 def _failures(unready: dict[str, list[UnreadyPod]]) -> Failures:

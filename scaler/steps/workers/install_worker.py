@@ -86,8 +86,9 @@ def _was_installed_before(context: StepContext, host: Host) -> bool:
 
 def _ownership_claim(context: StepContext, host: Host) -> dict[str, str]:
     """Return the owner to record in the receipt on ``host``: cluster, node, run, and the digest of the CA."""
-    ca = sha256(context.secrets(host.name) / "ca.crt")
-    return {"cluster": context.cluster.name, "node": host.name, "run": context.run, "ca": ca}
+    secrets_directory = context.secrets(host.name)
+    ca_digest = sha256(secrets_directory / "ca.crt")
+    return {"cluster": context.cluster.name, "node": host.name, "run": context.run, "ca": ca_digest}
 
 
 INSTALL_WORKER = InstallNode("Install and start the node's services")

@@ -49,19 +49,19 @@ class IssueCredentials(_Issue):
         delete_token(context, host.name)
 
 
-def delete_token(context: StepContext, host: str) -> None:
-    """Delete the bootstrap token of ``host``, if there is one."""
-    if host in context[TOKEN_IDS]:
-        token_id = context[TOKEN_IDS][host]
+def delete_token(context: StepContext, host_name: str) -> None:
+    """Delete the bootstrap token of ``host_name``, if there is one."""
+    if host_name in context[TOKEN_IDS]:
+        token_id = context[TOKEN_IDS][host_name]
         context.kube.delete(resources.SECRETS, [f"bootstrap-token-{token_id}"], namespace="kube-system")
 
 
-def delete_token_or_warn(context: StepContext, host: str) -> None:
-    """Delete the bootstrap token of ``host`` if that is possible; otherwise it expires within minutes."""
+def delete_token_or_warn(context: StepContext, host_name: str) -> None:
+    """Delete the bootstrap token of ``host_name`` if that is possible; otherwise it expires within minutes."""
     try:
-        delete_token(context, host)
+        delete_token(context, host_name)
     except ScalerError as e:
-        context.warn(f"the bootstrap token of {host} was not deleted, and expires within minutes: {e.message}")
+        context.warn(f"the bootstrap token of {host_name} was not deleted, and expires within minutes: {e.message}")
 
 
 ISSUE_CERTIFICATES = IssueCertificates()

@@ -62,6 +62,7 @@ class JoinKubelets:
         with Threads(len(hosts) * 2) as pool:
             joins = [_Join(context, installer, host, pool) for host in hosts]
             for join in joins:
+                # Wake the wait below as soon as a kubelet has started, or has failed to start.
                 join.kubelet_start.add_done_callback(watcher.wake)
             # The wait ends when no join is left unfinished.
             watcher.wait_while(lambda: _advance_joins(context, watcher, joins), timeout=JOIN_SECONDS)
@@ -153,7 +154,9 @@ class _Join:
         """Return whether the Node is Ready, with a heartbeat that is recent enough to be from this join."""
         if not node.ready or node.heartbeat is None:
             return False
-        return node.heartbeat.timestamp() >= self._earliest_heartbeat - CLOCK_SLACK
+        # The node's clock may be slightly behind.
+        oldest_accepted_timestamp = self._earliest_heartbeat - CLOCK_SLACK
+        return node.heartbeat.timestamp() >= oldest_accepted_timestamp
 
     def review(self, csr: Csr) -> bool:
         """Record the state of one of the kubelet's certificate requests; return whether to approve it now."""
@@ -198,10 +201,10 @@ def _advance_joins(context: StepContext, watcher: Watcher, joins: Sequence[_Join
 
 def _explain_failures(context: StepContext, joins: Sequence[_Join]) -> Failures:
     """Return the reason for each host that has failed or is still waiting; the hosts are inspected in parallel."""
-    failed = [join for join in joins if join.failure or join.waiting]
+    unsuccessful_joins = [join for join in joins if join.failure or join.waiting]
     with Threads(_INSPECTED_AT_ONCE) as pool:
-        reasons = {join.host.name: pool.submit(_explain_failure, context, join) for join in failed}
-    return {name: reason.result() for name, reason in reasons.items()}
+        future_by_host = {join.host.name: pool.submit(_explain_failure, context, join) for join in unsuccessful_joins}
+    return {name: future.result() for name, future in future_by_host.items()}
 
 
 def _explain_failure(context: StepContext, join: _Join) -> str:
@@ -227,16 +230,16 @@ def _approve_requests(context: StepContext, watcher: Watcher, waiting: Sequence[
         token_id = context[TOKEN_IDS].get(join.host.name, "")
         join_by_username[f"system:bootstrap:{token_id}"] = join
         join_by_username[f"system:node:{join.host.name}"] = join
-    to_approve = []
+    csr_names_to_approve = []
     for body in watcher.get(resources.CSRS):
-        sender = join_by_username.get(body["spec"].get("username"))
-        if sender is None:
+        requesting_join = join_by_username.get(body["spec"].get("username"))
+        if requesting_join is None:
             continue
         csr = Csr.model_validate(body)
-        should_approve = sender.review(csr)
+        should_approve = requesting_join.review(csr)
         if should_approve:
-            to_approve.append(csr.metadata.name)
-    context.kube.approve(to_approve)
+            csr_names_to_approve.append(csr.metadata.name)
+    context.kube.approve(csr_names_to_approve)
 
 
 def _why_not_approvable(csr: Csr, expected: Expected) -> str | None:
@@ -246,6 +249,7 @@ def _why_not_approvable(csr: Csr, expected: Expected) -> str | None:
         if why_refused is None:
             return None
         return f"is not approved: {why_refused}"
+    # The request was already decided: for example, it was denied, or approved but not signed.
     states = []
     for condition in csr.status.conditions:
         detail = f": {condition.message}" if condition.message else ""

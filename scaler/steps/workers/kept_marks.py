@@ -59,17 +59,18 @@ def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
     """Return the labels, taints and annotations that are stored for ``hosts``, by host."""
     if not hosts:
         return {}
-    host_by_config_map = {_config_map_name(host): host.name for host in hosts}
-    marks = {}
-    config_map_names = list(host_by_config_map)
+    host_name_by_config_map = {_config_map_name(host): host.name for host in hosts}
+    marks_by_host = {}
+    config_map_names = list(host_name_by_config_map)
     for config_map in kube.get(resources.CONFIG_MAPS, config_map_names, namespace=_NAMESPACE):
         name = config_map["metadata"]["name"]
-        text = config_map.get("data", {}).get(_KEY, "{}")
+        marks_json = config_map.get("data", {}).get(_KEY, "{}")
         try:
-            marks[host_by_config_map[name]] = Marks.model_validate_json(text)
+            host_name = host_name_by_config_map[name]
+            marks_by_host[host_name] = Marks.model_validate_json(marks_json)
         except ValidationError as e:
             raise input_error(f"ConfigMap {_NAMESPACE}/{name}", e) from e
-    return marks
+    return marks_by_host
 
 
 def forget(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:

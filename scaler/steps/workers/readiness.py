@@ -52,21 +52,21 @@ def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
     if not names:
         return {}
     watcher = Watcher(context.kube, context.clock)
-    unstable = dict.fromkeys(names, "it is not Ready")
+    reason_by_unstable_node = dict.fromkeys(names, "it is not Ready")
 
-    def still_unstable() -> Failures:
+    def poll_unstable_nodes() -> Failures:
         """Read the Nodes again; return the ones that are not stable yet, with the reasons."""
-        nodes = watched_nodes(watcher, names)
-        for name in list(unstable):
-            node = nodes.get(name)
+        node_by_name = watched_nodes(watcher, names)
+        for name in list(reason_by_unstable_node):
+            node = node_by_name.get(name)
             seconds_ready = record_readiness(context, name, node)
             if seconds_ready >= STABLE_SECONDS:
-                del unstable[name]
+                del reason_by_unstable_node[name]
             elif node is None:
-                unstable[name] = "its Node is deleted"
+                reason_by_unstable_node[name] = "its Node is deleted"
             elif not node.ready:
-                unstable[name] = node.why_not_ready
-        return unstable
+                reason_by_unstable_node[name] = node.why_not_ready
+        return reason_by_unstable_node
 
-    reasons = watcher.wait_while(still_unstable, timeout=WAIT_SECONDS, every=0.1)
+    reasons = watcher.wait_while(poll_unstable_nodes, timeout=WAIT_SECONDS, every=0.1)
     return {name: f"it does not stay Ready within {limit_text(WAIT_SECONDS)}: {why}" for name, why in reasons.items()}

@@ -48,7 +48,7 @@ class RegisterNodes:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         lines = ["Create the Node object; it stays cordoned until the smoke tests pass."]
-        if _must_run_cni_operator(plan, settings):
+        if _cni_operator_needs_new_node(plan, settings):
             lines = ["Create the Node object, without a cordon: the CNI's operator must run on the first node."]
         if startup_taint.candidates(plan):
             lines.append("A node of a pool gets a startup taint in place of the cordon, if the CNI tolerates it.")
@@ -66,15 +66,15 @@ class RegisterNodes:
         """Create missing Nodes, cordon those that an earlier run left, and wait for the pod CIDRs."""
         names = [host.name for host in hosts]
         existing = nodes(context.kube, names)
-        missing = hosts_except(hosts, {node.name for node in existing})
+        hosts_without_node = hosts_except(hosts, {node.name for node in existing})
         # Hosts that keep their old pod CIDRs come first, before the controller manager can give these CIDRs away.
-        missing.sort(key=lambda host: 0 if _kept_cidrs(context.plan, host) else 1)
-        _kept_cidrs_must_be_free(context, missing)
+        hosts_without_node.sort(key=lambda host: 0 if _kept_cidrs(context.plan, host) else 1)
+        _kept_cidrs_must_be_free(context, hosts_without_node)
         # The binaries are sent in the background while the next steps run.
-        new_hosts = [host for host in missing if host.name not in context.plan.rejoins]
-        send_ahead.start_for_nodes(context, new_hosts)
+        first_time_hosts = [host for host in hosts_without_node if host.name not in context.plan.rejoins]
+        send_ahead.start_for_nodes(context, first_time_hosts)
         _claim_existing_nodes(context, hosts, existing)
-        _create_nodes(context, missing, joining=names)
+        _create_nodes(context, hosts_without_node, joining_names=names)
         if not _needs_cidr(context.plan, context.cluster.settings):
             return {}
         return _wait_for_cidrs(context, names)
@@ -112,7 +112,7 @@ def _claim_existing_nodes(context: StepContext, hosts: Sequence[Host], existing:
             context.kube.retry_on_conflict(partial(_record_state_and_cordon, context, host))
     _delete_old_test_namespaces(context, existing)
     context.kube.annotate(existing_names, {RUN_ANNOTATION: context.run})
-    if not _must_run_cni_operator(context.plan, context.cluster.settings):
+    if not _cni_operator_needs_new_node(context.plan, context.cluster.settings):
         context.kube.cordon(node.name for node in existing if not node.spec.unschedulable)
 
 
@@ -124,19 +124,19 @@ def _delete_old_test_namespaces(context: StepContext, existing: Sequence[Node]) 
     context.kube.delete(resources.NAMESPACES, namespaces)
 
 
-def _create_nodes(context: StepContext, missing: Sequence[Host], joining: Sequence[str]) -> None:
-    """Create the Nodes of the ``missing`` hosts.
+def _create_nodes(context: StepContext, hosts_without_node: Sequence[Host], joining_names: Sequence[str]) -> None:
+    """Create the Nodes of ``hosts_without_node``.
 
-    An earlier removal may have denied a ``joining`` node access to the API, so that access is restored first.
+    An earlier removal may have denied the nodes ``joining_names`` access to the API; their access is restored first.
     """
     names_to_taint = startup_taint.choose_nodes(context.kube, context.plan, context.say)
-    access_was_restored = node_access.admit(context.kube, joining)
+    access_was_restored = node_access.admit(context.kube, joining_names)
 
     def is_stale_denial(error: Exception) -> bool:
         # The webhook that denied the access still applies until the API server notices its deletion.
         return access_was_restored and isinstance(error, WebhookError)
 
-    for host in missing:
+    for host in hosts_without_node:
         node = _build_node(context, host, tainted=host.name in names_to_taint)
         create = partial(context.kube.create, [node])
         retry(context.clock, create, when=is_stale_denial, attempts=5)
@@ -146,11 +146,11 @@ def _wait_for_cidrs(context: StepContext, names: Sequence[str]) -> Failures:
     """Wait until the controller manager has given each Node a pod CIDR; return the Nodes that get none."""
     watcher = Watcher(context.kube, context.clock)
 
-    def nodes_without_cidr() -> list[str]:
+    def poll_nodes_without_cidr() -> list[str]:
         _record_cidrs(context, watcher, names)
         return [name for name in names if name not in context[POD_CIDRS]]
 
-    without_cidr = watcher.wait_while(nodes_without_cidr, timeout=CIDR_SECONDS)
+    without_cidr = watcher.wait_while(poll_nodes_without_cidr, timeout=CIDR_SECONDS)
     why = (
         f"no pod CIDR after {limit_text(CIDR_SECONDS)}: check for CIDRNotAvailable in the events "
         "(scaler kubectl -- get events), and whether the controller manager runs"
@@ -227,11 +227,13 @@ def _taints_for_master(context: StepContext, host: Host, current: Sequence[dict[
 def _record_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> None:
     """Record in the context the pod CIDRs that the Nodes ``names`` have so far."""
     for node in watched_nodes(watcher, names).values():
-        if node.spec.pod_cidr:
+        has_pod_cidr = bool(node.spec.pod_cidr)
+        if has_pod_cidr:
+            # A dual-stack Node has one pod CIDR for each IP family.
             context[POD_CIDRS][node.name] = ",".join(node.spec.pod_cidrs)
 
 
-def _must_run_cni_operator(plan: Plan, settings: Settings) -> bool:
+def _cni_operator_needs_new_node(plan: Plan, settings: Settings) -> bool:
     """Return whether the plan adds the first node of a cluster whose CNI needs an operator to run on that node."""
     return plan.creates_cluster and cni.driver_for(settings.cni).needs_operator
 
@@ -247,8 +249,8 @@ def _marks_without_role(plan: Plan, settings: Settings, host: Host) -> Marks:
     from_plan = plan.marks.get(host.name, Marks())
     pool = host.pool if plan.adds_to == "workers" else None
     configured = labels_and_taints(settings.pools, pool, host.failure_domain)
-    taints = [taint.model_dump() for taint in configured.taints]
-    from_inventory = Marks.model_validate({"labels": configured.labels, "taints": taints})
+    taints_as_dicts = [taint.model_dump() for taint in configured.taints]
+    from_inventory = Marks.model_validate({"labels": configured.labels, "taints": taints_as_dicts})
     return from_installer | from_plan | from_inventory
 
 
@@ -280,8 +282,8 @@ def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str,
         marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})
     if tainted:
         marks |= Marks(taints=(startup_taint.TAINT,))
-    cordoned = not tainted and not _must_run_cni_operator(context.plan, context.cluster.settings)
-    return joining_node(context, host, marks, cidrs, cordoned=cordoned)
+    skips_cordon = tainted or _cni_operator_needs_new_node(context.plan, context.cluster.settings)
+    return joining_node(context, host, marks, cidrs, cordoned=not skips_cordon)
 
 
 def joining_node(

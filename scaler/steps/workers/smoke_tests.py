@@ -79,15 +79,15 @@ def run_smoke_tests(
         return {}
 
     results = _repeat_if_api_was_lost(context, results, run_checks)
-    results = [_excuse_blocked_addresses_on_master(context, result) for result in results]
+    results = [_tolerate_blocked_addresses_on_master(context, result) for result in results]
     results = [_without_repeated_problems(result) for result in results]
     results = [_with_dns_cache_state(result, dns_caches.get(result.node)) for result in results]
 
-    passed = [result for result in results if not result.failed]
-    _warn_of_unverified_features(context, passed)
-    old_nodes = {node.name for node in existing} - set(names)
-    for result in passed:
-        _record_skipped_checks(context, result, old_nodes)
+    passed_results = [result for result in results if not result.failed]
+    _warn_of_unverified_features(context, passed_results)
+    old_node_names = {node.name for node in existing} - set(names)
+    for result in passed_results:
+        _record_skipped_checks(context, result, old_node_names)
     return {result.node: reasons(result) for result in results if result.failed}
 
 
@@ -127,10 +127,13 @@ def _repeat_if_api_was_lost(
 
 def _only_lost_the_api(result: NodeResult) -> bool:
     """Return whether checks have failed, and all of them because the API server did not answer."""
-    return bool(result.failed) and all(check.lost_api for check in result.failed)
+    failed_checks = result.failed
+    if not failed_checks:
+        return False
+    return all(check.lost_api for check in failed_checks)
 
 
-def _excuse_blocked_addresses_on_master(context: RunContext, result: NodeResult) -> NodeResult:
+def _tolerate_blocked_addresses_on_master(context: RunContext, result: NodeResult) -> NodeResult:
     """Count the check of the setting ``verify_addresses`` as "not run" if it failed on a master.
 
     The allow-lists of these addresses often have only workers. A check that is "not run" causes only a warning.
@@ -142,12 +145,13 @@ def _excuse_blocked_addresses_on_master(context: RunContext, result: NodeResult)
     is_master = any(node.is_master for node in matching_nodes)
     if not is_master:
         return result
-    excused_check = failure.model_copy(update={"outcome": "not run"})
-    return result.with_checks([excused_check])
+    check_as_not_run = failure.model_copy(update={"outcome": "not run"})
+    return result.with_checks([check_as_not_run])
 
 
 def _basic_checks(results: Iterable[Result]) -> tuple[Result, ...]:
     """Return ``results`` without the checks of DNS, of the second IP family and of verify_addresses."""
+    # These are the checks that can fail through a fault of the whole cluster.
     extra_check_names = cluster_faults.CHECKS
     return tuple(result for result in results if result.check not in extra_check_names)
 
@@ -180,13 +184,14 @@ def _with_dns_cache_state(result: NodeResult, cache: dns.DnsCache | None) -> Nod
         reason = cache.message
     else:
         return result
-    # An excused cache is not the node's fault: for example, it is Ready on no node at all.
-    outcome = "not run" if cache.excused else "failed"
+    # The node is not at fault if, for example, the cache is Ready on no node at all.
+    node_is_not_at_fault = cache.excused
+    outcome = "not run" if node_is_not_at_fault else "failed"
     rewritten_check = Result(check=DNS_ANSWERS.name, group="dns", outcome=outcome, reason=reason)
     return result.with_checks([rewritten_check])
 
 
-def _excuse_missing_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
+def _tolerate_missing_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
     """Count a failed check of DNS as not run if the node lacks its DNS cache through no fault of its own."""
     node_is_not_at_fault = cache is not None and cache.excused
     if node_is_not_at_fault:
@@ -204,8 +209,8 @@ def _record_skipped_checks(context: RunContext, result: NodeResult, old_nodes: s
         stricter_result = old_peer.require_old_peer(result, old_nodes, why="no old node runs a test pod")
         skipped = _basic_checks(stricter_result.not_run)
     if skipped:
-        check_names = ", ".join(check.check for check in skipped)
-        _leave_for_verify(context, result.node, check_names, skipped[0].reason)
+        check_names = ", ".join(check_result.check for check_result in skipped)
+        _leave_for_verify(context, result.node, skipped_checks=check_names, why=skipped[0].reason)
 
 
 def _warn_of_unverified_features(context: RunContext, results: Sequence[NodeResult]) -> None:
@@ -227,7 +232,8 @@ def _warn_of_skipped_group(context: RunContext, results: Sequence[NodeResult], *
                 reason_by_node[result.node] = check.reason
     if reason_by_node:
         names = list(reason_by_node)
-        _warn_unverified(context, feature, names, reason_by_node[names[0]])
+        first_reason = reason_by_node[names[0]]
+        _warn_unverified(context, feature, names, why=first_reason)
 
 
 def _warn_unverified(context: RunContext, feature: str, names: Sequence[str], why: str) -> None:
@@ -256,8 +262,9 @@ def _run_checks(
         # The namespace may still be terminating after the tests of earlier hosts of this run.
         scratch.wait_until_deleted()
         verification.begin()
+        # Nothing is reported yet, since the results can still change below.
         results = verification.verify(names, peers.names, report=lambda _: None, spare=peers.spare)
-        results = [_excuse_missing_dns_cache(result, dns_caches.get(result.node)) for result in results]
+        results = [_tolerate_missing_dns_cache(result, dns_caches.get(result.node)) for result in results]
 
         # A failure may be the fault of a peer or of the cluster, so failed checks are repeated with other nodes.
         results = _recheck_network(verification, results, peers)
@@ -279,7 +286,8 @@ def _read_features(context: RunContext, names: Sequence[str]) -> ClusterFeatures
     """Return the features of the cluster to test on the nodes ``names``; warn if DNS cannot be tested."""
     dns_problem = dns.why_unavailable(context.kube)
     # In a new cluster, the DNS pods wait for the first node.
-    if dns_problem and names and not context.plan.creates_cluster:
+    dns_should_work = not context.plan.creates_cluster
+    if dns_problem and dns_should_work and names:
         _warn_unverified(context, "DNS", names, dns_problem)
     dns_service = "" if dns_problem else "kube-dns"
     return ClusterFeatures(dns=dns_service, addresses=context.verify_addresses)
@@ -300,8 +308,9 @@ def _usable_old_nodes(
 ) -> list[Node]:
     """Return the old nodes on which a check can be repeated; the peers that were used already come first."""
     tested_nodes = {result.node for result in results}
-    excluded = tested_nodes.union(verification.unusable)
-    usable_by_name = {node.name: node for node in existing if node.name not in excluded}
+    unusable_peers = set(verification.unusable)
+    excluded_names = tested_nodes | unusable_peers
+    usable_by_name = {node.name: node for node in existing if node.name not in excluded_names}
     used_peers: list[str] = []
     for result in results:
         used_peers.extend(result.peers)
@@ -315,7 +324,11 @@ def _warn_of_single_stack_pods(context: RunContext, verification: Verification, 
     second_address_check = dual_stack.ADDRESS.name
     # The outcome "not there" means that the test pod has no address of the second family.
     names = [result.node for result in results if result.find(second_address_check, "not there")]
-    if names and verification.second_service_ip:
+    if not names:
+        return
+    # The test Service gets a second cluster IP only if the cluster's Services have two IP families.
+    services_are_dual_stack = bool(verification.second_service_ip)
+    if services_are_dual_stack:
         _warn_unverified(context, "the second IP family", names, "Services have two families, but no test pod has")
 
 
