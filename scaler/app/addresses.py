@@ -60,7 +60,8 @@ def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:
     if changes_control_plane:
         return [*plan.hosts, *cluster.control_plane.values()]
     hosts = [host for host in plan.hosts if host.name not in plan.dead]
-    if not plan.removes_from and cluster.settings.balancer_on_each_node:
+    only_adds_workers = not plan.removes_from
+    if only_adds_workers and cluster.settings.balancer_on_each_node:
         # The local load balancer of a new worker has the masters as its backends.
         hosts += cluster.masters
     return hosts

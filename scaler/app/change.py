@@ -266,7 +266,7 @@ class Change:
         if self.first_plan:
             # This is a later round of the command, and the user has confirmed only the first plan.
             plan = _limit_to_confirmed_hosts(plan, self.first_plan)
-        # A job refuses a plan that exceeds its limits.
+        # If the command runs as a job, refuse a plan that exceeds the job's limits.
         self.must_allow(session, plan)
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
         installer_tracker, committer = self.check_inventory(session, plan)
@@ -317,7 +317,7 @@ class Change:
         """
         same_cluster.must_match(session.cluster, plan)
         if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
-            # Other classes belong to a managed cluster, whose inventory scaler does not change.
+            # Session and Plan are for self-managed clusters. scaler does not change a managed cluster's inventory.
             return None, None
         checkout.must_be_current(session, plan)
         committer = None
@@ -332,7 +332,7 @@ class Change:
     def check_digest(self, session: Runner, proposal: Proposal) -> None:
         """Put the digest of the command's first plan into the report, if --plan or --expect was given.
 
-        If the digest differs from the value of --expect, show the plan and raise an error.
+        If the digest differs from the value of --expect, show the plan for a new review, and raise an error.
         """
         expected = self.options.expect
         is_later_plan = self.first_plan is not None
@@ -435,7 +435,7 @@ class Change:
     def _repeat_if_stale(self, attempt: Callable[[], T]) -> T:
         """Call ``attempt``, and again if another run changed the cluster between its planning and its run."""
 
-        def report_retry(_attempt: int) -> float:
+        def report_and_return_pause(_attempt_number: int) -> float:
             """Report the next attempt, and return the seconds to wait before it."""
             self.report.say("another run changed the cluster meanwhile: planning again")
             return 0
@@ -445,7 +445,7 @@ class Change:
             attempt,
             when=lambda e: isinstance(e, lease.StalePlanError),
             attempts=_ATTEMPTS,
-            pause=report_retry,
+            pause=report_and_return_pause,
         )
 
     def _open_any(self, cluster: Cluster | CloudCluster, command: str) -> AbstractContextManager[Runner]:
@@ -491,7 +491,7 @@ class Change:
     def _lock(self, cluster: str, command: str) -> AbstractContextManager[None]:
         """Return a context manager that holds the cluster's lock on this machine.
 
-        --plan takes no lock while the lock is free. If a change holds it, --plan tries to take it and is refused.
+        --plan needs no lock, but is refused during another change: it then requests the held lock, which raises.
         """
         if self.options.plan_only:
             lock_holder = lock.inspect(cluster)
@@ -568,7 +568,8 @@ def _user_must_be_able_to_run(plan: AnyPlan) -> None:
         pwd.getpwuid(os.getuid())
     except KeyError:
         # Only self-managed clusters, whose plans have the class Plan, need ssh.
-        if isinstance(plan, Plan):
+        needs_ssh = isinstance(plan, Plan)
+        if needs_ssh:
             raise InputError(
                 f"ssh does not work for user {os.getuid()}, who has no entry in /etc/passwd",
                 hint="add the entry, or run scaler as another user",

@@ -102,7 +102,8 @@ class ChangeView:
 
 def view_of(plan: AnyPlan, *, verbose: bool = False) -> ChangeView:
     """Return the view of ``plan``; each kind of change names the class of its view."""
-    class_path = f"scaler.{plan.kind.view}"
+    relative_class_path = plan.kind.view
+    class_path = f"scaler.{relative_class_path}"
     view_class: type[ChangeView] = resolve_name(class_path)
     return view_class(plan, verbose=verbose)
 

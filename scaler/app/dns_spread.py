@@ -35,7 +35,7 @@ def add_to_join_plan(session: Session, plan: Plan) -> Plan:
     if len(nodes_keeping_dns) > 1:
         return plan
     if not _may_spread(session, placement):
-        # Without nodes to evict on, the step only reports where DNS runs.
+        # With no nodes whose DNS pods it may evict, the step only reports where DNS runs.
         return dns.after_join(plan, evicts_on=())
     # Right after init, no DNS pod may be Ready yet; the pods are then on the masters.
     dns_nodes = placement.nodes or [master.name for master in session.cluster.masters]

@@ -104,10 +104,12 @@ def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: 
     With ``prepare``, a problem that scaler can fix on a new host is only a warning.
     """
     programs = _balancer_programs(cluster, plan, host)
-    is_new_balancer = bool(programs) and plan.creates_cluster
-    files = _balancer_files(cluster) if programs else []
+    configures_balancer = bool(programs)
+    is_new_balancer = configures_balancer and plan.creates_cluster
+    files = _balancer_files(cluster) if configures_balancer else []
     # With "joins", the facts include those needed for a new host, such as the state of firewalld.
-    facts = _read_system_facts(ssh, host, {"balancers": programs, "joins": is_new_balancer, "balancer_files": files})
+    request: dict[str, object] = {"balancers": programs, "joins": is_new_balancer, "balancer_files": files}
+    facts = _read_system_facts(ssh, host, request)
 
     balancer_violations = list(components.balancer_violations(facts))
     if host not in plan.joining:
@@ -148,7 +150,8 @@ def _balancer_ports(cluster: Cluster, balancer: Host) -> dict[str, list[str]]:
 def _balancer_files(cluster: Cluster) -> list[str]:
     """Return the files that the playbook of a load balancer writes."""
     driver = lb.driver_for(cluster.settings.loadbalancer)
-    files = [driver.configuration, *UNIT_FILES]
+    configuration_path = driver.configuration
+    files = [configuration_path, *UNIT_FILES]
     if cluster.settings.vip:
         files += KEEPALIVED_FILES
     return files

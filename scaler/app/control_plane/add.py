@@ -82,11 +82,11 @@ def plan_new_masters(
     plan = promotion.add_to_plan(session, snapshot.state, plan, drain or Drain())
     plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)
     plan = preflight.with_preparation(session, plan, snapshot.findings)
-    return _with_new_balancer_checks(session, plan, progress)
+    return _check_and_plan_new_balancers(session, plan, progress)
 
 
-def _with_new_balancer_checks(session: Session, plan: Plan, progress: Callable[[str], None]) -> Plan:
-    """Check the new masters that also become load balancers, and return ``plan`` with their preparations."""
+def _check_and_plan_new_balancers(session: Session, plan: Plan, progress: Callable[[str], None]) -> Plan:
+    """Check the new masters that also become load balancers; return ``plan`` with the fixes that the hosts need."""
     new_balancers = [plan.host(name) for name in plan.hosts_of("adds-balancer")]
     if not new_balancers:
         return plan

@@ -83,6 +83,7 @@ def inspect(
             members_added_by_scaler,
             leaving_urls=leaving_peer_urls or None,
         )
+        # The binaries to install must be in the store on this machine.
         needed_binaries = session.installer.masters.store_binaries(cluster.settings, hosts, becomes)
         binaries_task = pool.submit(session.store.verify, needed_binaries, progress)
         cluster_task = pool.submit(_inspect_cluster, session, hosts, becomes, lost, progress)
@@ -128,7 +129,10 @@ def _staying_members_must_be_healthy(state: EtcdState, leaving_peer_urls: Collec
 
 
 def _check_etcd_version(cluster: Cluster, state: EtcdState) -> list[str]:
-    """Return warnings about the inventory's version of etcd; raises PreflightError if a member has another minor."""
+    """Return warnings about the inventory's version of etcd.
+
+    Raises PreflightError if a member runs another minor version.
+    """
     version = cluster.settings.etcd_version
     for status in state.status.values():
         if _major_and_minor(status.version) != _major_and_minor(version):
@@ -159,9 +163,7 @@ def _inspect_cluster(
     master_installer = session.installer.masters
     joining_names = [host.name for host in hosts]
     lost_names = [host.name for host in lost]
-    group_members = cluster.masters if becomes == "masters" else cluster.etcd
-    member_names = {host.name for host in group_members}
-    new_hosts = [host for host in hosts if host.name not in member_names]
+    hosts_not_in_group = _hosts_not_in_group(cluster, hosts, becomes)
 
     # Check the running cluster.
     state = _read_state(session, becomes)
@@ -171,23 +173,20 @@ def _inspect_cluster(
     running_hosts = parity.RunningHosts(session, becomes, lost)
     membership_table = _read_membership(session, hosts, becomes, lost)
     warnings = check_membership(membership_table, cluster, new=joining_names, leaving=lost_names)
-    serving_names = membership_table.hosts_of(RowKind.VOTERS) | membership_table.hosts_of(RowKind.BACKENDS)
+    serving_names = _voting_members_and_backends(membership_table)
     network = networks.NetworkSnapshot()
     if becomes == "masters" and hosts:
-        not_serving = [host for host in new_hosts if host.name not in serving_names]
-        promotion.must_be_possible(cluster, state, not_serving)
+        hosts_not_serving = [host for host in hosts_not_in_group if host.name not in serving_names]
+        promotion.must_be_possible(cluster, state, hosts_not_serving)
         network = _inspect_network(session, state, hosts, lost)
 
     # Check the new hosts.
-    addition = running_hosts.addition_of(new_hosts)
-    # The build is the installer's part of the plan: how the new hosts are set up.
-    build = MasterBuild()
-    findings: list[Finding] = []
-    if new_hosts:
-        build = master_installer.prepare_build(session, _without_nodes(state, lost_names), addition, progress)
-        findings = _run_preflight(session, state, addition, build, network)
+    addition = running_hosts.addition_of(hosts_not_in_group)
+    build, preflight_findings = _prepare_build_and_probe(
+        session, state, addition, network, lost_names=lost_names, progress=progress
+    )
     rejoin_finder = _find_rejoins(session, state, addition)
-    findings = _drop_expected_findings(findings + rejoin_finder.findings, serving_names)
+    findings = _drop_expected_findings(preflight_findings + rejoin_finder.findings, serving_names)
     warnings += [*build.warnings, *network.warnings]
     warnings += preflight.must_pass(findings)
     warnings += running_hosts.check(addition)
@@ -196,6 +195,37 @@ def _inspect_cluster(
     return ClusterSnapshot(
         state, membership_table, tuple(warnings), inherited_settings, build, tuple(findings), rejoin_finder.rejoins
     )
+
+
+def _hosts_not_in_group(cluster: Cluster, hosts: Sequence[Host], group: Group) -> list[Host]:
+    """Return the ``hosts`` that the inventory does not list in ``group`` yet."""
+    members = cluster.masters if group == "masters" else cluster.etcd
+    member_names = {host.name for host in members}
+    return [host for host in hosts if host.name not in member_names]
+
+
+def _voting_members_and_backends(table: MembershipTable) -> Collection[str]:
+    """Return the names of the hosts that are voting members of etcd or backends of a load balancer."""
+    return table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
+
+
+def _prepare_build_and_probe(
+    session: Session,
+    state: ClusterState,
+    addition: Addition,
+    network: networks.NetworkSnapshot,
+    *,
+    lost_names: Collection[str],
+    progress: Callable[[str], None],
+) -> tuple[MasterBuild, list[Finding]]:
+    """Return the build, which says how the installer sets up the new hosts, and the findings of their preflight."""
+    if not addition.hosts:
+        return MasterBuild(), []
+    master_installer = session.installer.masters
+    state_without_lost_nodes = _without_nodes(state, lost_names)
+    build = master_installer.prepare_build(session, state_without_lost_nodes, addition, progress)
+    findings = _run_preflight(session, state, addition, build, network)
+    return build, findings
 
 
 def _inspect_network(
@@ -213,8 +243,9 @@ def _inherited_settings(node_setup: networks.NetworkSnapshot, control_plane: par
 
     Only the hardening profile (cis or legacy) comes from the running ``control_plane``, and not from the kubelets.
     """
-    inherited_setup = node_setup._replace(profile=control_plane.profile)
-    return inherited_setup.existing_nodes
+    # Besides the pod network, a NetworkSnapshot holds the settings of the nodes, in ``existing_nodes``.
+    snapshot_with_profile = node_setup._replace(profile=control_plane.profile)
+    return snapshot_with_profile.existing_nodes
 
 
 def _read_state(session: Session, becomes: Group) -> ClusterState:
@@ -222,7 +253,8 @@ def _read_state(session: Session, becomes: Group) -> ClusterState:
     try:
         return kube.inspect(session.kube)
     except UnreachableError:
-        balancer_checks.explain_outage(session.context_for_planning(ADD_COMMANDS[becomes]))
+        context = session.context_for_planning(ADD_COMMANDS[becomes])
+        balancer_checks.explain_outage(context)
         raise
 
 
@@ -245,7 +277,6 @@ def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lo
     etcd_runs_on_masters = session.cluster.own_etcd
     query_balancers_on_workers = not etcd_runs_on_masters
     with balancer_checks.as_preflight_error():
-        # With ``configured``, a backend counts even while it is down.
         return membership.inspect(context, query_workers=query_balancers_on_workers, include_down_backends=True)
 
 
@@ -317,10 +348,11 @@ def check_membership(
     mismatches: list[_Mismatch] = []
     warnings = []
     for row in table.rows:
-        is_kept_on_leaving_host = row.owner in leaving
-        if is_kept_on_leaving_host:
+        host_storing_list = row.owner
+        if host_storing_list in leaving:
             continue
-        expected = etcd_members if row.of_etcd else masters
+        lists_etcd_members = row.of_etcd
+        expected = etcd_members if lists_etcd_members else masters
         unknown = sorted(set(row.hosts) - expected - set(new) - set(leaving))
         missing = sorted(expected - set(row.hosts) - set(leaving))
         if unknown:

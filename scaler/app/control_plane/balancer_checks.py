@@ -39,7 +39,7 @@ def explain_outage(context: StepContext) -> None:
 
 
 def uses_balancers(plan: Plan) -> bool:
-    """Return whether ``plan`` changes backends, or disables a master for new certificates."""
+    """Return whether ``plan`` changes backends, or disables a master's backend while it renews certificates."""
     if changes_balancers(plan):
         return True
     disabling_steps = plan.batches("disables-backend")
@@ -53,20 +53,22 @@ def inspect(context: StepContext) -> list[str]:
     """
     plan = context.plan
     with as_preflight_error():
-        stale_balancers = host_list(_find_stale_balancers(context))
+        stale_names_text = host_list(_find_stale_balancers(context))
     _must_keep_vip(context)
     down_warnings = member_lists.balancer_warnings(plan, context.cluster, context.balancers_down)
     warnings = [warning for warning in down_warnings if warning not in plan.warnings]
-    if stale_balancers:
-        warnings.append(_stale_warning_or_raise(context, stale_balancers))
+    if stale_names_text:
+        stale_warning = _stale_warning_or_raise(context, stale_names_text)
+        warnings.append(stale_warning)
     return warnings
 
 
 def _must_keep_vip(context: StepContext) -> None:
     """Raise GuardError if no load balancer can take over the VIP from a master that leaves."""
     plan = context.plan
-    steps_adding_balancers = plan.batches("adds-balancer")
-    if plan.removes_from != "masters" or steps_adding_balancers:
+    # A load balancer that the plan adds can take over the VIP.
+    adds_balancer = bool(plan.batches("adds-balancer"))
+    if plan.removes_from != "masters" or adds_balancer:
         return
     for host in plan.reachable(plan.leaving):
         if takeover_obstacle := why_vip_stays(context, host):

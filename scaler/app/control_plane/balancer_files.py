@@ -38,18 +38,21 @@ def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
     driver = lb.driver_for(cluster.settings.loadbalancer)
     if not isinstance(driver, InPlace) or not changes_balancers(plan):
         return plan
-    reachable = {balancer.name for balancer in reachable_balancers(context)}
-    # All workers have the same file, so a few of them are enough to find its path.
-    candidates = (*cluster.workers[:_SAMPLED_WORKERS], *cluster.masters, *cluster.loadbalancers)
-    balancer_hosts = {host.name: host for host in candidates if host.name in reachable}
+    reachable_names = {balancer.name for balancer in reachable_balancers(context)}
+    # If each worker runs a load balancer, all have the same file, so a few workers are enough to find its path.
+    sampled_workers = cluster.workers[:_SAMPLED_WORKERS]
+    candidates = (*sampled_workers, *cluster.masters, *cluster.loadbalancers)
+    balancer_hosts = {host.name: host for host in candidates if host.name in reachable_names}
     cluster_with_new_masters = clients(context).cluster
     # Unlike ``context.ssh``, ``ssh`` does not retry: a host that does not answer is left to the steps.
     clients_without_retries = lb.BalancerClients(
         cluster=cluster_with_new_masters, ssh=ssh, play=playbook_runner(context), ca=""
     )
-    files_by_host = on_each(balancer_hosts.values(), lambda host: driver.files_on(clients_without_retries, host))
+    files_or_error_by_host = on_each(
+        balancer_hosts.values(), lambda host: driver.files_on(clients_without_retries, host)
+    )
     paths: set[str] = set()
-    for result in files_by_host.values():
+    for result in files_or_error_by_host.values():
         if not isinstance(result, ScalerError):
             paths.update(result)
     return plan.model_copy(update={"balancer_files": tuple(sorted(paths))})

@@ -27,7 +27,7 @@ def with_down_host_hints(
 ) -> Callable[Concatenate[Session, HostsOrNames, P], T]:
     """Decorate a function that inspects the cluster for a change of some hosts.
 
-    If it fails because another master or etcd member is down, its error gets a hint with the way out.
+    If it fails because another master or etcd member is down, its error gets a hint on what to do about that host.
     """
 
     @wraps(inspect)

@@ -21,7 +21,8 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
     changed_group = plan.removes_from or plan.adds_to
     # A repair neither adds nor removes hosts. It checks the CNI's list even if its plan is empty.
     is_repair = not changed_group
-    if plan.without_api or (plan.empty and not is_repair):
+    has_nothing_to_update = plan.empty and not is_repair
+    if plan.without_api or has_nothing_to_update:
         return plan
     etcd_runs_on_masters = cluster.own_etcd
     if changed_group == "masters" and not etcd_runs_on_masters:

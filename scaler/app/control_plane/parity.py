@@ -36,7 +36,8 @@ class RunningHosts:
         self._group = becomes
         etcd_runs_on_masters = cluster.own_etcd
         runs_etcd = becomes == "etcd" or etcd_runs_on_masters
-        components: tuple[str, ...] = tuple(COMPONENTS) if becomes == "masters" else ()
+        master_components = tuple(COMPONENTS)
+        components: tuple[str, ...] = master_components if becomes == "masters" else ()
         if runs_etcd:
             components += (ETCD,)
         running_hosts = cluster.masters if becomes == "masters" else cluster.etcd
@@ -76,10 +77,10 @@ class RunningHosts:
     def check(self, addition: Addition) -> list[str]:
         """Raise PreflightError if the settings of the running and the new hosts would differ; else return warnings."""
         installer = self._session.installer.masters
-        planned = [
+        predicted_setups = [
             installer.predict_setup(self._session, addition, host, self._running_setups) for host in addition.hosts
         ]
-        differences, remedies, settings_to_keep = self._describe_differences(planned)
+        differences, remedies, settings_to_keep = self._describe_differences(predicted_setups)
         if not addition.hosts:
             # If no host is added, differences between the running hosts are only warnings.
             return differences
@@ -88,8 +89,9 @@ class RunningHosts:
         return [*self._missing_san_warnings(), *self._quota_warnings(addition.hosts)]
 
     def _describe_differences(self, planned: Sequence[Setup]) -> tuple[list[str], Remedies, list[str]]:
-        """Return a line for each difference among running and ``planned`` hosts, the remedies, and the values to keep.
+        """Describe the differences among the running and the ``planned`` hosts.
 
+        Returns a line for each difference, the remedies, and for each setting a phrase that says whose value to keep.
         For each setting, the hosts are compared with the running host that most likely has the intended value.
         """
         lines: list[str] = []
@@ -103,7 +105,7 @@ class RunningHosts:
                 host_pair = (setup.host.name, reference.host.name)
                 differences = differences_by_pair.get(host_pair)
                 if differences:
-                    lines += map(str, differences)
+                    lines += [str(difference) for difference in differences]
                     remedies.add(setup, reference, component, setting)
             settings_to_keep.append(f"{setting} as on {reference.host.name}")
         return lines, remedies, settings_to_keep
@@ -117,11 +119,12 @@ class RunningHosts:
         comparison = Comparison([*self._running_and_lost_setups, *planned], may_differ)
         differences_by_setting: dict[tuple[str, str], _Differences] = {}
         for setup in (*self._running_setups, *planned):
+            is_new_host = setup.planned
             for running in self._running_setups:
                 if setup is running:
                     continue
                 host_pair = (setup.host.name, running.host.name)
-                for difference in comparison.differences(setup, running, new=setup.planned):
+                for difference in comparison.differences(setup, running, new=is_new_host):
                     setting_key = (difference.component, difference.setting)
                     differences_by_pair = differences_by_setting.setdefault(setting_key, {})
                     differences_by_pair.setdefault(host_pair, []).append(difference)
@@ -162,14 +165,18 @@ class RunningHosts:
                 expected.update(credentials.extra_sans(cluster, flag))
                 present = set(sans_on_this_host[flag])
                 missing = sorted(expected - present)
-                if present and missing:
+                has_shared_sans = bool(present)
+                if has_shared_sans and missing:
                     yield (
                         f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "
                         "which new hosts get"
                     )
 
     def _quota_warnings(self, new: Sequence[Host]) -> Iterator[str]:
-        """Yield a warning if the members have different quotas; raises PreflightError if a new one would have less."""
+        """Yield a warning if the members have different quotas.
+
+        Raises PreflightError if a ``new`` member would get a smaller quota than the largest of the running members.
+        """
         if not self._etcd_quotas:
             return
         installer = self._session.installer.masters
@@ -177,9 +184,7 @@ class RunningHosts:
         largest = etcd_health.largest_quota(quotas.values())
         for host in new:
             new_quota = installer.configured_quota(self._session.cluster, host) or largest
-            # A negative quota means no limit, so "<" cannot compare quotas.
-            larger_of_both = etcd_health.largest_quota([new_quota, largest])
-            if new_quota != larger_of_both:
+            if _is_smaller_quota(new_quota, than=largest):
                 raise PreflightError(
                     f"etcd {compare.QUOTA}: the running members have {largest}, {host.name} would get {new_quota}",
                     hint="remove quota-backend-bytes from etcd_config: a new member then gets the running members' "
@@ -209,8 +214,17 @@ def _compared_files(setup: Setup, component: str) -> frozenset[str]:
     return frozenset(paths)
 
 
+def _is_smaller_quota(quota: int, *, than: int) -> bool:
+    """Return whether ``quota`` is the smaller of two etcd quotas; a negative quota means no limit, so "<" is wrong."""
+    larger_quota = etcd_health.largest_quota([quota, than])
+    return quota != larger_quota
+
+
 def _optional_sans(cluster: Cluster) -> set[str]:
-    """Return the SANs that a serving certificate may lack: those of load balancers, which can be newer than it."""
+    """Return the SANs that a serving certificate may lack: the names and addresses of load balancers.
+
+    A load balancer may have been added after the certificate was issued.
+    """
     sans: set[str] = set()
     for balancer in cluster.loadbalancers:
         sans.update(balancer.aliases)

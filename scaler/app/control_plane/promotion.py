@@ -44,6 +44,7 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
 
     Raises PreflightError if the options in ``drain`` do not allow an eviction.
     """
+    # The only hosts that this plan drains are the workers that become masters.
     worker_names = plan.hosts_of("drains")
     if not worker_names:
         return plan
