@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def changing(name: str, flags: ChangeFlags) -> Iterator[ChangeCommand]:
-    """Provide the running command ``name``; an exception is printed and becomes the exit code."""
+    """Yield the ChangeCommand for the command ``name``; an exception is printed and becomes the exit code."""
     with reporting(name, flags.output, verbose=flags.verbose, reports_commit=flags.commit) as report:
         yield ChangeCommand(flags, report)
 
@@ -141,7 +141,7 @@ class ChangeCommand:
             typer.secho(f"warning: {installer_update.name}: {advice}", fg="yellow")
 
     def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
-        """Print the command's result, and the date by which certificates must be renewed, if the run has one."""
+        """Print the command's result, and the date by which certificates must be renewed, if there is one."""
         from scaler.cli.output import outcome, renewal_notice
 
         plan_only = self.flags.plan

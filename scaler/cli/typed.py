@@ -42,7 +42,7 @@ def expand_hosts(ctx: Context) -> None:
             ctx.params[param.name] = host_lists.split(words)
         except InputError as e:
             ctx.meta[_DEFERRED_ERROR_KEY] = e
-        # Some commands would take an empty list for all hosts.
+        # Refuse an empty list, because some commands would read it as "all hosts".
         if not ctx.params[param.name]:
             ctx.meta[_DEFERRED_ERROR_KEY] = _empty_value_error(param.name.upper())
 

@@ -11,23 +11,21 @@ if TYPE_CHECKING:
 
 
 class _Unused(NamedTuple):
-    """``options`` without an effect in ``commands``, or in all, if the option ``when`` is set and ``unless`` is not."""
+    """A rule: the space-separated ``options`` have no effect in ``commands``; no commands means all commands."""
 
     options: str
     commands: tuple[str, ...]
     reason: str
-    when: str = ""
-    unless: str = ""
+    only_with_option: str = ""
+    only_without_option: str = ""
 
     def applies_to(self, command: str, given_options: list[str]) -> bool:
         """Return whether this rule holds for ``command`` with the options on its command line."""
         if self.commands and command not in self.commands:
             return False
-        required_option = self.when
-        if required_option and required_option not in given_options:
+        if self.only_with_option and self.only_with_option not in given_options:
             return False
-        exempting_option = self.unless
-        return exempting_option not in given_options
+        return self.only_without_option not in given_options
 
 
 _SELF_MANAGED_RULES = (
@@ -39,13 +37,13 @@ _SELF_MANAGED_RULES = (
         "--user --port --key",
         ("add-node", "add-master", "add-etcd", "replace-master"),
         "without --name, the login comes from the inventory",
-        unless="--name",
+        only_without_option="--name",
     ),
     _Unused(
         "--user --port --key --jump --known-hosts",
         ("adopt",),
         "with --refresh, the login comes from the inventory",
-        when="--refresh",
+        only_with_option="--refresh",
     ),
 )
 _MANAGED_RULES = (
@@ -67,7 +65,7 @@ _MANAGED_RULES = (
         "--allow-untested",
         ("add-node", "scale", "replace-node", "pool create", "pool replace"),
         "nodes of a managed cluster get the smoke tests only with --verify",
-        unless="--verify",
+        only_without_option="--verify",
     ),
 )
 

@@ -81,7 +81,7 @@ class ScalerCommand(TyperCommand):
                 e.message = _range_message(e.param)
             raise
         except typer.TyperException as e:
-            # The error for an unknown option has its name, and the possibilities to suggest.
+            # Only the error for an unknown option has ``option_name``, and ``possibilities``: its suggestions.
             unknown_option = getattr(e, "option_name", "")
             synonym = _SYNONYMS.get(unknown_option)
             command_accepts_synonym = any(synonym in param.opts for param in self.params)

@@ -1,6 +1,6 @@
 """Read the journals: which runs exist, how each one ended, and which hosts it left incomplete.
 
-The runs that left one host incomplete form a chain. Its last run is responsible for the steps of all runs before it.
+The runs that left one host incomplete are its open runs. The last one is responsible for the steps of all of them.
 """
 
 from __future__ import annotations
@@ -233,14 +233,15 @@ class Run:
         for spec in self.plan.steps:
             for name in spec.hosts:
                 planned_steps[name].append(spec.step)
-        return {name for name in self.hosts if self.completed.get(name, []) == planned_steps[name]}
+        succeeded_steps = self.completed
+        return {name for name in self.hosts if succeeded_steps.get(name, []) == planned_steps[name]}
 
     @cached_property
     def incomplete(self) -> set[str]:
         """Return the hosts that the run left incomplete: not all steps succeeded, and not all were undone.
 
         For a failed run, hosts on which no step was started are left out, if its journal is complete. Only the steps of
-        this run count; for those of the earlier runs that it continued, see ``chains``.
+        this run count; for those of the earlier runs that it continued, see ``Chains``.
         """
         if self.plan is None or self.running or self.is_rollback:
             return set()
@@ -338,7 +339,7 @@ def _read_all(cluster: str) -> list[Run]:
 
 
 def _merge_copies(all_runs: Iterable[Run], downloads_dir: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
-    """Return each run once, oldest first, updated from its entry in the index of shared journals.
+    """Mark the downloaded runs, update all runs from the index ``entries``, and return each once, oldest first.
 
     A run may have both a local journal and a downloaded copy in ``downloads_dir``. The local journal is chosen,
     unless the copy is more complete.
@@ -350,7 +351,7 @@ def _merge_copies(all_runs: Iterable[Run], downloads_dir: Path, entries: Mapping
             _apply_index_entry(run, entry)
         # In ``all_runs``, a local journal comes before its copy.
         local_run = chosen.get(run.name)
-        if local_run is None or _is_more_complete(run, local_run):
+        if local_run is None or _is_more_complete(copy=run, original=local_run):
             chosen[run.name] = run
     return sorted(chosen.values(), key=lambda run: run.order)
 
@@ -408,28 +409,24 @@ def find(all_runs: Sequence[Run], name: str) -> Run:
 
 
 class Chains:
-    """Follow the runs of a cluster, oldest first; ``by_host`` has the runs that left each host incomplete so far.
-
-    ``ended_by`` has the run that took a run out of a host's chain, by the names of both.
-    """
+    """Follow the runs of a cluster, oldest first, and track each host's open runs: those that left it incomplete."""
 
     def __init__(self, all_runs: Iterable[Run] = ()) -> None:
-        # Each host's chain: the runs that left it incomplete, oldest first.
-        self.by_host: dict[str, list[Run]] = {}
-        # (run name, host) -> the later run that removed this run from the host's chain.
-        self.ended_by: dict[tuple[str, str], Run] = {}
+        # A run is open on a host that it left incomplete, until a later run closes it: finishes, undoes or abandons it.
+        self.open_runs_by_host: dict[str, list[Run]] = {}
+        self.closing_run_by_run_and_host: dict[tuple[str, str], Run] = {}
         self._hosts_by_run: dict[str, Collection[str]] = {}
         for run in all_runs:
             self.add(run)
 
     def add(self, run: Run) -> set[str]:
-        """Add the next run, and return the names of the earlier runs whose chain it extends, shortens or ends.
+        """Add the next run, and return the names of the earlier runs that it relieves of an incomplete host.
 
-        A host's chain is the list of the runs that left it incomplete.
+        A host's open runs are those that left it incomplete; the last of them is responsible for the host.
         """
-        affected_runs: set[str] = set()
+        relieved_run_names: set[str] = set()
         if run.plan is None:
-            return affected_runs
+            return relieved_run_names
         planned_hosts = set(run.hosts)
         self._hosts_by_run[run.name] = planned_hosts
         # The new plan omits the hosts of the earlier run that need no more changes, so these hosts are visited too.
@@ -437,139 +434,148 @@ class Chains:
         earlier_run_hosts = self._hosts_by_run.get(earlier_run_name, ())
         unique_hosts = dict.fromkeys([*run.hosts, *earlier_run_hosts])
         for host in unique_hosts:
-            old_chain = self.by_host.get(host, [])
-            responsible_run_name = old_chain[-1].name if old_chain else ""
+            responsible_before = self._responsible_run_name(host)
             is_in_plan = host in planned_hosts
-            new_chain = old_chain.copy()
-            if is_in_plan or responsible_run_name == earlier_run_name:
-                _update_chain(new_chain, run, run.plan, host, is_in_plan=is_in_plan)
-            self._replace_chain(host, new_chain, changed_by=run)
-            if old_chain and len(new_chain) != len(old_chain):
-                affected_runs.add(responsible_run_name)
-        return affected_runs
+            open_runs = self.open_runs_by_host.get(host, []).copy()
+            if is_in_plan or responsible_before == earlier_run_name:
+                _update_open_runs(open_runs, run, run.plan, host, is_in_plan=is_in_plan)
+            has_changed = len(open_runs) != len(self.open_runs_by_host.get(host, []))
+            if responsible_before and has_changed:
+                relieved_run_names.add(responsible_before)
+            self._store_open_runs(host, open_runs, latest_run=run)
+        return relieved_run_names
 
-    def _replace_chain(self, host: str, new_chain: list[Run], changed_by: Run) -> None:
-        """Store the new list of the runs that left ``host`` incomplete, and record who ended the runs that it lacks."""
-        old_chain = self.by_host.pop(host, [])
-        # A chain changes only at its end.
-        removed_runs = old_chain[len(new_chain) :]
-        for removed_run in removed_runs:
-            self.ended_by[removed_run.name, host] = changed_by
-        if new_chain:
-            self.by_host[host] = new_chain
+    def _responsible_run_name(self, host: str) -> str:
+        """Return the name of the last run that left ``host`` incomplete; empty if the host is complete."""
+        open_runs = self.open_runs_by_host.get(host)
+        return open_runs[-1].name if open_runs else ""
+
+    def _store_open_runs(self, host: str, open_runs: list[Run], latest_run: Run) -> None:
+        """Store ``open_runs``, the runs whose work on ``host`` is still incomplete after ``latest_run``.
+
+        Each run that is no longer in the list is recorded as closed by ``latest_run``.
+        """
+        previous_open_runs = self.open_runs_by_host.pop(host, [])
+        # Runs are removed only from the end of the list.
+        closed_runs = previous_open_runs[len(open_runs) :]
+        for closed_run in closed_runs:
+            self.closing_run_by_run_and_host[closed_run.name, host] = latest_run
+        if open_runs:
+            self.open_runs_by_host[host] = open_runs
 
 
 def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
     """Return, by host, the runs that left it incomplete, oldest first; a host without such runs is left out."""
-    return Chains(all_runs).by_host
+    return Chains(all_runs).open_runs_by_host
 
 
-def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, is_in_plan: bool) -> None:
-    """Update ``chain``, the runs that left ``host`` incomplete, with the next ``run`` and its ``plan``.
+def _update_open_runs(open_runs: list[Run], run: Run, plan: AnyPlan, host: str, *, is_in_plan: bool) -> None:
+    """Update ``open_runs``, the runs that left ``host`` incomplete, with the next ``run`` and its ``plan``.
 
     A host that is not in the plan belongs to the earlier run that ``run`` resumes, rolls back or abandons.
     """
     if plan.rolls_back:
-        if chain and chain[-1].name == plan.rolls_back:
-            _roll_back_chain(chain, run, host)
+        rolled_back_run_name = plan.rolls_back
+        if open_runs and open_runs[-1].name == rolled_back_run_name:
+            _remove_rolled_back_runs(open_runs, run, host)
         return
     if run.abandons and not is_in_plan:
-        _remove_abandoned_runs(chain, host)
+        _remove_abandoned_runs(open_runs, host)
         return
     adds_or_removes_host = not plan.keeps_in_place(host)
     if adds_or_removes_host or plan.kind.effect == "maintenance":
-        _apply_host_result(chain, run, plan, host, is_in_plan=is_in_plan)
+        _apply_host_result(open_runs, run, plan, host, is_in_plan=is_in_plan)
 
 
-def _remove_abandoned_runs(chain: list[Run], host: str) -> None:
-    """Remove the last run of ``chain``, and the runs directly before it that had the same goal for ``host``."""
-    last_run = chain[-1]
-    abandoned_runs = _with_same_goal(last_run.plan, host, chain)
-    del chain[-len(abandoned_runs) :]
+def _remove_abandoned_runs(open_runs: list[Run], host: str) -> None:
+    """Remove the last run of ``open_runs``, and the runs directly before it that had the same goal for ``host``."""
+    last_run = open_runs[-1]
+    abandoned_runs = _with_same_goal(last_run.plan, host, open_runs)
+    del open_runs[-len(abandoned_runs) :]
 
 
-def _apply_host_result(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, is_in_plan: bool) -> None:
-    """Update ``chain``, the runs that left ``host`` incomplete, by how far ``run`` got on that host.
+def _apply_host_result(open_runs: list[Run], run: Run, plan: AnyPlan, host: str, *, is_in_plan: bool) -> None:
+    """Update ``open_runs``, the runs that left ``host`` incomplete, by how far ``run`` got on that host.
 
     A host that is not in the plan needed no more changes, so it counts as finished.
     """
     if host in plan.dead and host in run.finished:
         # The permanently lost host is removed, so nothing is left to finish on it.
-        chain.clear()
+        open_runs.clear()
     elif not is_in_plan or host in run.finished:
-        _remove_completed_runs(chain, plan.kind)
+        _remove_completed_runs(open_runs, plan.kind)
     elif run.running or host in run.incomplete:
         if not run.is_finished_by_later_run:
-            chain.append(run)
+            open_runs.append(run)
     else:
         # The run failed, and left none of its own steps on the host.
-        _add_undone_run(chain, run, host)
+        _apply_undone_run(open_runs, run, host)
 
 
-def _add_undone_run(chain: list[Run], run: Run, host: str) -> None:
-    """Update ``chain`` with a failed ``run`` that left no step of its own on ``host``.
+def _apply_undone_run(open_runs: list[Run], run: Run, host: str) -> None:
+    """Update ``open_runs`` with a failed ``run`` that left no step of its own on ``host``.
 
-    If it also undid the runs that it continued, they leave the chain. Otherwise it becomes responsible for them.
+    If it also undid the runs that it continued, they are removed. Otherwise it becomes responsible for them.
     """
-    continued = _continued_runs(run, host, chain)
+    continued = _continued_runs(run, host, open_runs)
     if _all_undone((*continued, run), host, by=run):
-        del chain[len(chain) - len(continued) :]
+        del open_runs[len(open_runs) - len(continued) :]
     else:
-        chain.append(run)
+        open_runs.append(run)
 
 
-def _roll_back_chain(chain: list[Run], rollback: Run, host: str) -> None:
-    """Remove the runs that the ``rollback`` of the chain's last run has undone."""
+def _remove_rolled_back_runs(open_runs: list[Run], rollback: Run, host: str) -> None:
+    """Remove the runs that the ``rollback`` of the last open run has undone."""
     if isinstance(rollback.plan, PoolPlan):
-        # Such a rollback undoes no steps: its plan restores the state from before all runs of the chain.
+        # Such a rollback undoes no steps: its plan restores the state from before all open runs.
         if rollback.status == "done" or (host in rollback.undone and not rollback.plan.wants.replacement):
-            chain.clear()
+            open_runs.clear()
     elif rollback.status == "done" or host in rollback.undone:
-        *earlier, target = chain
+        *earlier, target = open_runs
         undone_runs = (*_continued_runs(target, host, earlier), target)
         if _all_undone(undone_runs, host, rollback):
-            del chain[-len(undone_runs) :]
+            del open_runs[-len(undone_runs) :]
 
 
-def _remove_completed_runs(chain: list[Run], change: ChangeEntry) -> None:
-    """Remove from ``chain``, a host's incomplete runs, the runs that the finished ``change`` completes.
+def _remove_completed_runs(open_runs: list[Run], change: ChangeEntry) -> None:
+    """Remove from ``open_runs``, a host's incomplete runs, the runs that the finished ``change`` completes.
 
     Maintenance, like a reboot, completes only the latest runs of the same kind. Any other change completes all runs.
     """
     if change.effect != "maintenance":
-        chain.clear()
+        open_runs.clear()
         return
-    while chain and chain[-1].kind is change:
-        chain.pop()
+    while open_runs and open_runs[-1].kind is change:
+        open_runs.pop()
 
 
-def _continued_runs(run: Run, host: str, chain: Sequence[Run]) -> Sequence[Run]:
-    """Return the runs of the ``chain`` before ``run`` that it continued on ``host``."""
+def _continued_runs(run: Run, host: str, open_runs: Sequence[Run]) -> Sequence[Run]:
+    """Return the ``open_runs`` before ``run`` that it continued on ``host``."""
     if run.continues is None:
-        return _with_same_goal(run.plan, host, chain)
+        return _with_same_goal(run.plan, host, open_runs)
     names = set(run.continues.get(host, ()))
     if not names:
         return ()
-    return tuple(earlier for earlier in chain if earlier.name in names)
+    return tuple(earlier for earlier in open_runs if earlier.name in names)
 
 
-def _with_same_goal(plan: AnyPlan | None, host: str, chain: Sequence[Run]) -> Sequence[Run]:
-    """Return the last runs of ``chain`` with the same goal for ``host`` as ``plan``, like adding it as a worker."""
+def _with_same_goal(plan: AnyPlan | None, host: str, open_runs: Sequence[Run]) -> Sequence[Run]:
+    """Return the last runs of ``open_runs`` with the same goal for ``host`` as ``plan``, like adding it as a worker."""
     goal = plan.intent_for(host) if plan else None
     newest_first = []
-    for run in reversed(chain):
+    for run in reversed(open_runs):
         if not run.plan or run.plan.intent_for(host) != goal:
             break
         newest_first.append(run)
     return tuple(reversed(newest_first))
 
 
-def _all_undone(chain: Sequence[Run], host: str, by: Run) -> bool:
-    """Return whether the run ``by``, which undid the last run of ``chain`` on ``host``, also undid the earlier runs.
+def _all_undone(open_runs: Sequence[Run], host: str, by: Run) -> bool:
+    """Return whether the run ``by``, which undid the last of ``open_runs`` on ``host``, also undid the earlier runs.
 
-    An older scaler, which did not know chains, undid only the steps of the last run.
+    An older scaler, which did not continue runs, undid only the steps of the last run.
     """
-    *earlier, last = chain
+    *earlier, last = open_runs
     undone_steps = {*last.begun.get(host, ()), *by.undo_started(host)}
     return all(run.steps_to_undo(host) <= undone_steps for run in earlier)
 
@@ -594,15 +600,15 @@ class EarlierRuns:
     def all_runs(self) -> list[Run]:
         """Return the earlier runs of all hosts, each once, oldest first."""
         by_name: dict[str, Run] = {}
-        for chain in self.runs.values():
-            by_name |= {run.name: run for run in chain}
+        for runs_of_host in self.runs.values():
+            by_name |= {run.name: run for run in runs_of_host}
         return sorted(by_name.values(), key=lambda run: run.order)
 
     def names_by_host(self) -> dict[str, tuple[str, ...]]:
         """Return the names of the earlier runs, by host."""
         names = {}
-        for host, chain in self.runs.items():
-            names[host] = tuple(run.name for run in chain)
+        for host, runs_of_host in self.runs.items():
+            names[host] = tuple(run.name for run in runs_of_host)
         return names
 
     def reasons_not_to_undo(self) -> dict[str, str]:
@@ -642,7 +648,7 @@ class EarlierRuns:
         return any(not has_tag(step, "powers-on") for step in unplanned)
 
     def restore_into(self, context: RunContext) -> None:
-        """Add the earlier runs and their facts to ``context``, since their changes now belong to its run."""
+        """Give the new run's ``context`` the names of the runs that it continues, and the facts that they recorded."""
         context.earlier = self.names_by_host()
         for run in self.all_runs():
             for fact in run.facts:
@@ -679,19 +685,17 @@ class History:
 
     def __init__(self, all_runs: Sequence[Run]) -> None:
         self.runs = {run.name: run for run in all_runs}
-        host_chains = Chains(all_runs)
-        # Each host's chain: the runs that left it incomplete, oldest first.
-        self._chains = host_chains.by_host
-        # (run name, host) -> the later run that removed this run from the host's chain.
-        self._ended_by = host_chains.ended_by
-        self._incomplete_run_host_pairs: set[tuple[str, str]] = set()
-        for host, chain in self._chains.items():
-            self._incomplete_run_host_pairs |= {(run.name, host) for run in chain}
-        # The keys of these two are host names.
-        self._last_run_that_changed: dict[str, Run] = {}
-        self._last_run_that_finished: dict[str, Run] = {}
-        # By the name of a run, the later runs that resume it or roll it back.
-        self._followers: dict[str, list[Run]] = defaultdict(list)
+        # A run is open on a host that it left incomplete, until a later run closes it: finishes, undoes or abandons it.
+        tracker = Chains(all_runs)
+        self._open_runs_by_host = tracker.open_runs_by_host
+        self._closing_run_by_run_and_host = tracker.closing_run_by_run_and_host
+        self._open_run_host_pairs: set[tuple[str, str]] = set()
+        for host, open_runs in self._open_runs_by_host.items():
+            self._open_run_host_pairs |= {(run.name, host) for run in open_runs}
+        self._last_changing_run_by_host: dict[str, Run] = {}
+        self._last_add_or_remove_run_by_host: dict[str, Run] = {}
+        # A run's followers are the later runs that resume it or roll it back.
+        self._followers_by_run_name: dict[str, list[Run]] = defaultdict(list)
         for run in all_runs:
             self._add_to_lookup_tables(run)
 
@@ -700,14 +704,15 @@ class History:
         if run.plan is None:
             return
         earlier_run_name = run.plan.rolls_back or run.plan.resumes
-        self._followers[earlier_run_name].append(run)
+        self._followers_by_run_name[earlier_run_name].append(run)
         if run.is_rollback:
             return
         # If the journal is damaged, any host of its plan may have been changed.
-        changed_hosts = run.hosts if run.problem else run.begun
-        self._last_run_that_changed |= dict.fromkeys(changed_hosts, run)
+        hosts_with_started_steps = run.begun.keys()
+        changed_hosts = run.hosts if run.problem else hosts_with_started_steps
+        self._last_changing_run_by_host |= dict.fromkeys(changed_hosts, run)
         added_or_removed_hosts = [host for host in run.finished if not run.plan.keeps_in_place(host)]
-        self._last_run_that_finished |= dict.fromkeys(added_or_removed_hosts, run)
+        self._last_add_or_remove_run_by_host |= dict.fromkeys(added_or_removed_hosts, run)
 
     def changed_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run changed or rolled back, with the name of the later run.
@@ -719,11 +724,11 @@ class History:
 
     def _last_run_on(self, host: str, run: Run) -> Run:
         """Return the newest run that changed ``host`` or took it over from ``run``; ``run`` itself if there is none."""
-        if (run.name, host) in self._incomplete_run_host_pairs:
-            # The host is still incomplete, so the last run of its chain is responsible for it.
-            return self._chains[host][-1]
-        last = self._last_run_that_changed.get(host, run)
-        for follower in self._followers.get(run.name, ()):
+        if (run.name, host) in self._open_run_host_pairs:
+            # The host is still incomplete, so its last open run is responsible for it.
+            return self._open_runs_by_host[host][-1]
+        last = self._last_changing_run_by_host.get(host, run)
+        for follower in self._followers_by_run_name.get(run.name, ()):
             takes_over = not follower.is_rollback or follower.status == "done" or host in follower.undone
             if takes_over and follower.order > last.order:
                 last = follower
@@ -731,20 +736,20 @@ class History:
 
     def successors(self, run: Run) -> dict[str, str]:
         """Return, by host, the run that took over what ``run`` left there, whatever happened to the host afterwards."""
-        followers = self._followers.get(run.name, ())
+        followers = self._followers_by_run_name.get(run.name, ())
         successors = {}
         for host, last in self.changed_later(run).items():
-            if (run.name, host) in self._incomplete_run_host_pairs:
+            if (run.name, host) in self._open_run_host_pairs:
                 successors[host] = last
-            elif (run.name, host) in self._ended_by:
-                successors[host] = self._ended_by[run.name, host].name
+            elif (run.name, host) in self._closing_run_by_run_and_host:
+                successors[host] = self._closing_run_by_run_and_host[run.name, host].name
             elif followers:
                 successors[host] = followers[-1].name
         return successors
 
     def finished_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run added or removed completely, with the name of the later run."""
-        last = {host: self._last_run_that_finished.get(host, run) for host in run.hosts}
+        last = {host: self._last_add_or_remove_run_by_host.get(host, run) for host in run.hosts}
         return {host: later.name for host, later in last.items() if later.order > run.order}
 
     def incomplete_hosts(self, run: Run) -> set[str]:
@@ -756,19 +761,23 @@ class History:
                 return set()
             # Without a readable plan, each host counts until a later run has finished it.
             return set(run.hosts) - self.finished_later(run).keys()
-        # A host's chain lists the runs that left it incomplete; the last of them is responsible.
-        return {host for host in run.hosts if host in self._chains and self._chains[host][-1] is run}
+        return {host for host in run.hosts if self._responsible_run(host) is run}
+
+    def _responsible_run(self, host: str) -> Run | None:
+        """Return the last run that left ``host`` incomplete; None if the host is complete."""
+        open_runs = self._open_runs_by_host.get(host)
+        return open_runs[-1] if open_runs else None
 
     def busy_hosts(self, run: Run) -> set[str]:
         """Return the incomplete hosts of ``run``, without those that a reboot or a renewal has not reached."""
         hosts = self.incomplete_hosts(run)
         if run.kind.effect != "maintenance" or run.problem:
             return hosts
-        return {host for host in hosts if self._chain_has_changed(host)}
+        return {host for host in hosts if self._is_changed_by_open_run(host)}
 
-    def _chain_has_changed(self, host: str) -> bool:
+    def _is_changed_by_open_run(self, host: str) -> bool:
         """Return whether any of the runs that left ``host`` incomplete has changed it."""
-        return any(run.has_changed(host) for run in self._chains[host])
+        return any(run.has_changed(host) for run in self._open_runs_by_host[host])
 
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete.
@@ -819,15 +828,15 @@ class History:
 
     def _is_undoable(self, run: Run, plan: AnyPlan, host: str) -> bool:
         """Return whether the journals allow a rollback of ``run`` on ``host``; the cluster's state may forbid it."""
-        earlier = self._chains[host][:-1]
-        chain = (*_with_same_goal(plan, host, earlier), run)
+        earlier = self._open_runs_by_host[host][:-1]
+        open_runs = (*_with_same_goal(plan, host, earlier), run)
         try:
-            for chained_run in chain:
-                chained_run.must_be_understood()
+            for open_run in open_runs:
+                open_run.must_be_understood()
         except InputError:
             return False
-        whole_chain = EarlierRuns({host: chain})
-        return not commit_reason(plan, whole_chain.begun(host), whole_chain.completed(host))
+        runs_to_undo = EarlierRuns({host: open_runs})
+        return not commit_reason(plan, runs_to_undo.begun(host), runs_to_undo.completed(host))
 
 
 def abandon_hint(run: str) -> str:
@@ -885,5 +894,6 @@ def unfinished_warning(cluster: str) -> str:
     for summary in summaries(cluster):
         if not summary.running:
             command = " ".join([summary.change, *summary.hosts])
-            lines.append(f"run {summary.run} ({command}) is unfinished: {summary.next}")
+            what_to_do = summary.next
+            lines.append(f"run {summary.run} ({command}) is unfinished: {what_to_do}")
     return "\n".join(lines)

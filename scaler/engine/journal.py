@@ -81,7 +81,7 @@ class Reader:
         self.problem = ""
 
     def __iter__(self) -> Iterator[Event]:
-        """Yield the events; a last line that is incomplete after a crash is ignored."""
+        """Yield the events; an invalid line sets ``problem``, except for a last line that a crash has cut off."""
         try:
             with self._path.open("rb") as file:
                 content = self._read_content(file)
@@ -94,7 +94,9 @@ class Reader:
                 yield event
                 continue
             is_last = lines.tell() >= len(content)
-            is_cut_off = number > 1 and is_last and not line.rstrip().endswith(b"}")
+            is_first = number == 1
+            has_closing_brace = line.rstrip().endswith(b"}")
+            is_cut_off = is_last and not is_first and not has_closing_brace
             if not is_cut_off and not self.problem:
                 self.problem = f"{self._path}: line {number} is not understood"
 
@@ -163,11 +165,12 @@ class Journal:
     def __init__(self, cluster: str, run: str, operator: str = "") -> None:
         self._operator = operator
         self.recorded: list[Event] = []
-        # Fail if the cluster's directory is not writable: the command could then not take the lock file in it.
+        # No run may start without the cluster's lock file, so its directory must be writable too.
         make_writable_dir(state_dir() / cluster)
         self.path = make_writable_dir(runs_dir(cluster)) / f"{run}.jsonl"
         self._descriptor = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         self._written_bytes = 0
+        # This lock tells readers that the run is still in progress.
         fcntl.flock(self._descriptor, fcntl.LOCK_EX)
         fsync_directory(self.path.parent)
 
@@ -204,7 +207,7 @@ class Journal:
         self._written_bytes += len(line)
 
     def _with_job_and_operator(self, first_event: Event) -> Event:
-        """Return the event with who started the run: the scheduled job, if any, and the operator as its message."""
+        """Return a copy of the event that names the scheduled job, if any, and has the operator in ``message``."""
         job = os.environ.get(JOB_VARIABLE, "")
         return first_event.model_copy(update={"job": job, "message": self._operator})
 

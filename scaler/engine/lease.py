@@ -56,6 +56,7 @@ class Lease:
         self._mutex = threading.Lock()
         self._cached_lease: Held | None = None
         self._tried_to_acquire = False
+        # The error message once this run has lost the Lease; empty until then.
         self._why_lost = ""
         # The time of the last renewal, by the monotonic clock and by the wall clock.
         self._renewed_at = (0.0, 0.0)
@@ -121,7 +122,7 @@ class Lease:
         renewal_failure = ""
         hint = "check that the API answers"
         renewal_interval = self._duration_seconds / _RENEWALS_PER_DURATION
-        if self._age() > 2 * renewal_interval:
+        if self._seconds_since_renewal() > 2 * renewal_interval:
             # The thread that renews the Lease has missed a turn.
             try:
                 self.renew()
@@ -134,10 +135,10 @@ class Lease:
                 f"{self._why_lost}; aborting the run",
                 hint="check what the other run did, then run the same command again",
             )
-        if self._age() >= self._duration_seconds:
+        if self._seconds_since_renewal() >= self._duration_seconds:
             raise LockedError(
-                f"the lease of cluster {self._cluster} could not be renewed for {self._age():.0f} s and has expired"
-                f"{renewal_failure}; aborting the run",
+                f"the lease of cluster {self._cluster} could not be renewed for {self._seconds_since_renewal():.0f} s"
+                f" and has expired{renewal_failure}; aborting the run",
                 hint=f"{hint}, then run the same command again",
             )
 
@@ -176,7 +177,7 @@ class Lease:
 
     def _write(self, version: str) -> None:
         """Write this run as the holder if the Lease still has ``version``."""
-        # The age counts from before the request, so the Lease expires for this run earlier than for other clients.
+        # Take the time before the request, so that this run sees the Lease expire before other clients do.
         sent_at = self._read_clocks()
         self._tried_to_acquire = True
         self._cached_lease = lease.write(self._kube, self._holder, self._duration_seconds, self._clock.now(), version)
@@ -186,7 +187,7 @@ class Lease:
         """Return the seconds of the monotonic clock and of the wall clock."""
         return self._clock.monotonic(), self._clock.now().timestamp()
 
-    def _age(self) -> float:
+    def _seconds_since_renewal(self) -> float:
         """Return the seconds since the last renewal, by both clocks: the monotonic one stops during a suspend."""
         monotonic_now, wall_now = self._read_clocks()
         monotonic_then, wall_then = self._renewed_at
@@ -205,7 +206,7 @@ class Lease:
 def hold_lease(
     lease: Lease, seconds: int, holder_has_ended: Callable[[Held], bool], warn: Callable[[str], None]
 ) -> Iterator[None]:
-    """Acquire the Lease, renew it in a thread, and release it at the end, also after an error."""
+    """Acquire the Lease, renew it in a thread, and release it at the end; ``seconds`` is its duration."""
     ended = threading.Event()
 
     def renew() -> None:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import AnyPlan
 
     # Submits test pods to the cluster's admission, and returns a warning.
-    _Attempt = Callable[[admission.Needed], str]
+    _SubmitPods = Callable[[admission.Needed], str]
 
 
 class Connected(Protocol):
@@ -59,8 +59,8 @@ def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
     namespace = _scratch_namespace(session, f"{run}-plan")
     opened = False
 
-    def attempt(pods: admission.Needed) -> str:
-        """Try ``pods``, and return an empty warning; the first attempt opens the namespace."""
+    def submit(pods: admission.Needed) -> str:
+        """Submit ``pods``, opening the namespace on first use. A refusal raises, so the warning is always empty."""
         nonlocal opened
         if not opened:
             namespace.open()
@@ -70,7 +70,7 @@ def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
 
     try:
         # The returned warning is dropped: the steps themselves report the tests that they could not run.
-        _try_all(plan, needed, attempt, will_run=True)
+        _try_all(plan, needed, submit, will_run=True)
     finally:
         clean_up_warning = ""
         if opened and namespace.temporary:
@@ -84,31 +84,31 @@ def _scratch_namespace(session: Connected, run: str) -> ScratchNamespace:
     return ScratchNamespace(session.kube, session.clock, run, test_pod_settings)
 
 
-def _try_all(plan: AnyPlan, needed: admission.Needed, attempt: _Attempt, *, will_run: bool) -> str:
-    """Submit the drain's test pod, then the pods of the smoke tests, each with ``attempt``.
+def _try_all(plan: AnyPlan, needed: admission.Needed, submit: _SubmitPods, *, will_run: bool) -> str:
+    """Submit the drain's test pod, then the pods of the smoke tests, each with ``submit``.
 
     Returns a warning, or an empty string. Raises PreflightError for a refusal that would stop the run.
     ``will_run`` is false if the plan is only shown.
     """
     drain_warning = ""
-    caveat = ""
-    has_drain = needed.drains
-    has_smoke_tests = bool(needed.joining)
-    if has_drain:
+    drain_caveat = ""
+    if needed.drains:
         drain_pods = admission.Needed(needed.image, drains=True)
         try:
-            drain_warning = attempt(drain_pods)
+            drain_warning = submit(drain_pods)
         except RefusedError as e:
             # A drain skips its test pod, and warns, if the kubeconfig may not create namespaces.
             drain_skips_pod = isinstance(e, NotAllowedError)
-            if _drain_retries_webhook(e, plan, needed, will_run=will_run):
-                caveat = " (the new node joins, but the old one is drained only once the webhook answers)"
-            elif not drain_skips_pod:
+            drain_waits_for_webhook = _drain_retries_webhook(e, plan, needed, will_run=will_run)
+            if not drain_skips_pod and not drain_waits_for_webhook:
                 raise _preflight_error(e) from e
-    if not has_smoke_tests:
+            if drain_waits_for_webhook:
+                drain_caveat = " (the new node joins, but the old one is drained only once the webhook answers)"
+    nodes_to_test = needed.joining
+    if not nodes_to_test:
         return drain_warning
-    smoke_test_pods = admission.Needed(needed.image, joining=needed.joining)
-    smoke_test_warning = _try_smoke_tests(plan, smoke_test_pods, attempt, caveat)
+    smoke_test_pods = admission.Needed(needed.image, joining=nodes_to_test)
+    smoke_test_warning = _try_smoke_tests(plan, smoke_test_pods, submit, drain_caveat)
     return smoke_test_warning or drain_warning
 
 
@@ -122,23 +122,24 @@ def _drain_retries_webhook(error: RefusedError, plan: AnyPlan, needed: admission
     return will_run and error.what == PODS
 
 
-def _try_smoke_tests(plan: AnyPlan, pods: admission.Needed, attempt: _Attempt, caveat: str) -> str:
-    """Try the ``pods`` of the smoke tests, and return a warning; ``caveat`` is added to the text about skipping them.
+def _try_smoke_tests(plan: AnyPlan, pods: admission.Needed, submit: _SubmitPods, drain_caveat: str) -> str:
+    """Try the ``pods`` of the smoke tests, and return a warning, or an empty string.
 
+    ``drain_caveat`` is appended to the messages about skipping the tests.
     If the cluster refuses the pods, raises PreflightError, unless the nodes can and may join untested.
     """
     try:
-        return attempt(pods)
+        return submit(pods)
     except (RefusedError, KubeError) as e:
         refused_error = e if isinstance(e, RefusedError) else refused_pods(errors=[e])
         join_would_fail_too = blocks_joins(e)
         if join_would_fail_too:
             raise _preflight_error(refused_error) from e
         if plan.allow_untested:
-            return f"smoke tests that cannot run are left for later{caveat}: {refused_error.message}"
+            return f"smoke tests that cannot run are left for later{drain_caveat}: {refused_error.message}"
         runs_as_job = bool(os.environ.get(JOB_VARIABLE))
         how = "set allow_untested: true in the job's action" if runs_as_job else "add --allow-untested"
-        raise _preflight_error(refused_error, f"; to continue without the smoke tests, {how}{caveat}") from e
+        raise _preflight_error(refused_error, f"; to continue without the smoke tests, {how}{drain_caveat}") from e
 
 
 def _preflight_error(error: RefusedError, way_out: str = "") -> PreflightError:
@@ -183,13 +184,13 @@ def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint
     """Return the taints that each node of the plan's largest batch has during its smoke tests."""
     # Masters join one at a time, workers together.
     largest_batch = max(plan.batches("smoke-tests"), key=len, default=())
-    with_startup_taint = startup_taint.choose_nodes(session.kube, plan)
-    all_taints = []
+    nodes_with_startup_taint = startup_taint.choose_nodes(session.kube, plan)
+    taints_per_node = []
     for name in largest_batch:
-        taints = [startup_taint.TAINT, CORDON] if name in with_startup_taint else [CORDON]
+        taints = [startup_taint.TAINT, CORDON] if name in nodes_with_startup_taint else [CORDON]
         pool_name = plan.host(name).pool
         pool_taints = labels_and_taints(session.cluster.settings.pools, pool_name, failure_domain=None).taints
         # Convert the taints of the inventory to the type that Nodes have.
         taints += [Taint.model_validate(taint.model_dump()) for taint in pool_taints]
-        all_taints.append(tuple(taints))
-    return all_taints
+        taints_per_node.append(tuple(taints))
+    return taints_per_node
