@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 def find(name: str) -> Step:
     """Return the step called ``name``."""
-    import_path = f"scaler.{STEPS[name].code}"
+    path_in_package = STEPS[name].code
+    import_path = f"scaler.{path_in_package}"
     return cast("Step", resolve_name(import_path))
 
 

@@ -85,7 +85,7 @@ class StepContext(RunContext):
         return self.cluster.settings.verify_pods
 
     def roster(self) -> Roster:
-        """Return the members that the inventory has now."""
+        """Return the names of the inventory's masters and etcd hosts, and the number of its workers."""
         masters = tuple(host.name for host in self.cluster.masters)
         etcd = tuple(host.name for host in self.cluster.etcd)
         workers_without_masters = self.cluster.working()
@@ -109,9 +109,9 @@ class StepContext(RunContext):
         """Return the Unix time on ``host``."""
         return float(self.ssh.run(host, ["date", "+%s.%N"]).out)
 
-    def secrets(self, host: str) -> Path:
-        """Return the private directory for ``host``'s credentials; it is deleted when the run ends."""
-        directory = self.scratch / host
+    def secrets(self, name: str) -> Path:
+        """Create and return the private directory ``name`` for a host's credentials; it is deleted after the run."""
+        directory = self.scratch / name
         directory.mkdir(mode=0o700, exist_ok=True)
         return directory
 
@@ -127,8 +127,9 @@ class StepContext(RunContext):
 
     def is_master(self, host: Host) -> bool:
         """Return whether ``host`` is a master, or becomes one by this plan."""
-        joins = self.plan.adds_to == "masters" and any(host.name == other.name for other in self.plan.hosts)
-        return joins or any(host.name == master.name for master in self.cluster.masters)
+        is_in_plan = any(host.name == planned_host.name for planned_host in self.plan.hosts)
+        becomes_master = is_in_plan and self.plan.adds_to == "masters"
+        return becomes_master or any(host.name == master.name for master in self.cluster.masters)
 
 
 def failures_on(hosts: Iterable[Host], work: Callable[[Host], None]) -> Failures:
@@ -185,13 +186,16 @@ def run_playbook(
         _count_payload_bytes(context, host_runs)
         if not check:
             _report_notices(context, host_runs)
+            _record_leftovers(context, host_runs)
         if results is not None:
             results |= host_runs
         _update_failures(failures, host_runs)
-        context.answered.update(name for name, host_run in host_runs.items() if not host_run.lost)
-        # Wait only for hosts that have answered a playbook earlier in this run.
-        lost = [host for host in pending if host_runs[host.name].lost and host.name in context.answered]
-        pending, host_key_failures = _reconnect(context, lost)
+        disconnected_names = {name for name, host_run in host_runs.items() if host_run.lost}
+        context.answered.update(host_runs.keys() - disconnected_names)
+        # Wait only for hosts that have answered earlier in this run.
+        names_to_wait_for = disconnected_names.intersection(context.answered)
+        hosts_to_wait_for = [host for host in pending if host.name in names_to_wait_for]
+        pending, host_key_failures = _reconnect(context, hosts_to_wait_for)
         failures |= host_key_failures
         if not pending:
             break
@@ -251,11 +255,17 @@ def add_measure(context: StepContext, name: str, amount: int) -> None:
 
 
 def _report_notices(context: StepContext, host_runs: dict[str, HostRun]) -> None:
-    """Show the "notices" of each task as warnings, and record what "stays" on a host after a task has reset it."""
+    """Show the "notices" of each task as warnings."""
     for name, host_run in host_runs.items():
         for task in host_run.results.values():
             for notice in task.get("notices", ()):
                 context.warn(f"{name}: {notice}")
+
+
+def _record_leftovers(context: StepContext, host_runs: dict[str, HostRun]) -> None:
+    """Record in the run's measures what a reset has left on each host; a task reports that under the key "stays"."""
+    for name, host_run in host_runs.items():
+        for task in host_run.results.values():
             if leftovers := task.get("stays"):
                 leftovers_by_host = context.measures.setdefault("left_on_hosts", {})
                 leftovers_by_host[name] = leftovers

@@ -57,7 +57,7 @@ def join_steps(
 ) -> tuple[StepSpec, ...]:
     """Return the steps by which the hosts ``names`` become nodes; ``network`` adds the step of the CNI.
 
-    The smoke tests run on the hosts ``verified``, by default on ``names``. The hosts in ``to_boot`` could not be
+    The smoke tests run on ``verified``, by default on ``names``. The hosts in ``to_boot`` could not be
     inspected and may still have the pod network of an earlier Node, so their pod network is reset.
     """
     # A host that rejoins still has a node installed. If it keeps its files, its kubelet is only restarted.
@@ -164,7 +164,7 @@ def plan(
     names_to_add = [name for name in hosts_by_name if name not in present]
     joining = [name for name in names_to_add if host_states[name].needs_join]
     # An unlisted node is in the cluster but not in the inventory. It is only tested and written into the inventory.
-    unlisted = [hosts_by_name[name] for name in names_to_add if host_states[name] is NodeState.UNLISTED]
+    unlisted_hosts = [hosts_by_name[name] for name in names_to_add if host_states[name] is NodeState.UNLISTED]
     booting = [name for name in joining if name in to_boot]
     _must_have_free_cidrs(cluster, state, joining)
 
@@ -177,16 +177,17 @@ def plan(
     )
     steps += together(names_to_add, "inventory_written")
 
+    reference_node = build.source
     return Plan(
         change="add-node",
         cluster=cluster.name,
         hosts=tuple(hosts_by_name[name] for name in names_to_add),
-        steps=hooks.around(cluster, steps, "before-add"),
+        steps=hooks.around(cluster, steps, first_action="before-add"),
         present=tuple(present),
-        warnings=(*warnings, *build.warnings, *_label_and_taint_warnings(cluster, state, unlisted)),
+        warnings=(*warnings, *build.warnings, *_label_and_taint_warnings(cluster, state, unlisted_hosts)),
         untouched=_describe_untouched(state, build, rejoins),
         inherited_variables=existing.inherited_variables,
-        from_model=build.source,
+        from_model=reference_node,
         entries=build.entries,
         rejoins=dict(rejoins),
     )
@@ -195,9 +196,10 @@ def plan(
 def _describe_untouched(state: ClusterState, build: NodeBuild, rejoins: Mapping[str, Rejoin]) -> str:
     """Return the plan's text about the hosts that it does not change."""
     # If existing hosts get routes or /etc/hosts entries for the new nodes, the entries provide the text.
-    text_from_entries = build.entries.untouched if build.entries else ""
-    if text_from_entries:
-        return text_from_entries
+    entries_for_new_nodes = build.entries
+    untouched_hosts_text = entries_for_new_nodes.untouched if entries_for_new_nodes else ""
+    if untouched_hosts_text:
+        return untouched_hosts_text
     untouched_nodes = [node for node in state.nodes if node.name not in rejoins]
     adjective = "other" if rejoins else "existing"
     return f"the {adjective} nodes ({len(untouched_nodes)}), the load balancers and etcd"

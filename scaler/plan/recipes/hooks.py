@@ -24,10 +24,10 @@ _ACTION_AFTER_STEP: dict[str, HookAction] = {
 
 def steps_for_action(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the step that runs the hooks of ``action`` for the hosts called ``names``, if there are any."""
-    hook_names = tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)
+    hook_names = _names_of_hooks(cluster, action)
     # Undo hooks run when this step is rolled back, so they need the step too.
     undo_action = UNDO.get(action)
-    has_undo_hooks = any(undo_action in hook.at for hook in cluster.settings.hooks)
+    has_undo_hooks = undo_action is not None and bool(_names_of_hooks(cluster, undo_action))
     needs_step = bool(hook_names) or has_undo_hooks
     if not names or not needs_step:
         return ()
@@ -55,3 +55,8 @@ def around(
     distinct_names = list(dict.fromkeys(host_names))
     first_hooks = steps_for_action(cluster, first_action, distinct_names) if first_action else ()
     return (*first_hooks, *with_hooks)
+
+
+def _names_of_hooks(cluster: Cluster, action: str) -> tuple[str, ...]:
+    """Return the names of the hooks whose setting ``at`` lists ``action``."""
+    return tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)

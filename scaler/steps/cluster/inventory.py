@@ -125,6 +125,7 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
     if hosts:
         kept_in_file, deleted_from_file = _kept_and_deleted(plan, cluster, hosts)
         groups = _groups_to_leave(plan, cluster)
+        # A dry run of the edit raises the error.
         inventory.leave(cluster, kept_in_file, deleted_from_file, groups, write=False)
 
 

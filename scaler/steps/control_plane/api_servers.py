@@ -27,9 +27,9 @@ def client_for(context: StepContext, host: Host) -> Kube:
 
 
 def why_not_ready(context: StepContext, host: Host) -> str:
-    """Query /readyz of ``host``'s API server once; return why it is not ok, or nothing."""
-    client = client_for(context, host).within(_PROBE_TIMEOUT_SECONDS)
-    return client.why_not_ready()
+    """Query /readyz of ``host``'s API server once; return why it is not ok, or an empty string."""
+    client_with_timeout = client_for(context, host).within(_PROBE_TIMEOUT_SECONDS)
+    return client_with_timeout.why_not_ready()
 
 
 def is_ready(context: StepContext, host: Host) -> bool:
@@ -39,22 +39,22 @@ def is_ready(context: StepContext, host: Host) -> bool:
 
 def must_be_ready(context: StepContext, host: Host, *, timeout: float = READY_SECONDS) -> None:
     """Wait until /readyz of ``host``'s API server is ok three times, a second apart; raises StepError with its log."""
-    successes = 0
+    successes_in_a_row = 0
     last_failure = "no answer yet"
 
     def why_not_stable() -> str:
         """Probe once; return the last failure until enough probes in a row have succeeded."""
-        nonlocal successes, last_failure
-        if successes:
+        nonlocal successes_in_a_row, last_failure
+        if successes_in_a_row:
             # After a success, extend the short pause of wait_while to a full second.
             context.clock.sleep(1.0 - _POLL_SECONDS)
         failure = why_not_ready(context, host)
         if failure:
-            successes = 0
+            successes_in_a_row = 0
             last_failure = failure
         else:
-            successes += 1
-        return "" if successes >= READY_TIMES else last_failure
+            successes_in_a_row += 1
+        return "" if successes_in_a_row >= READY_TIMES else last_failure
 
     if why := wait_while(context.clock, why_not_stable, timeout=timeout, every=_POLL_SECONDS):
         log = log_excerpt(context, host, "kube-apiserver.service")

@@ -36,20 +36,20 @@ def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str
         components = [APISERVER]
     running_hosts = _other_running_hosts(context, host, components)
     running_setups = setups.read_all(context.ssh, running_hosts, components)
-    return _comparison(context, running_setups).shared_names()
+    return _build_comparison(context, running_setups).shared_names()
 
 
 def read_quota(context: StepContext) -> int:
     """Return the largest quota of the running members in bytes; 0 if that is etcd's default."""
     quotas: dict[str, int] = {}
 
-    def poll_quotas() -> bool:
+    def poll_finds_no_quota() -> bool:
         """Read the members' quotas into ``quotas``; return True to poll again, since no member has reported one."""
         with suppress(ScalerError):
             quotas.update(etcd_health.read_quotas(context.etcd))
         return not quotas
 
-    timed_out = wait_while(context.clock, poll_quotas, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0)
+    timed_out = wait_while(context.clock, poll_finds_no_quota, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0)
     if timed_out:
         raise StepError(
             f"no voting member of etcd reports its quota within {limit_text(etcd_health.TIMEOUT_SECONDS)}",
@@ -69,7 +69,7 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
         raise new_setup
     # Skip a running host that cannot be read now: planning has already compared all running hosts.
     other_setups = [result for result in results.values() if not isinstance(result, ScalerError)]
-    comparison = _comparison(context, [new_setup, *other_setups])
+    comparison = _build_comparison(context, [new_setup, *other_setups])
     for other in other_setups:
         # With new=True, the new host's certificates also need all names that the others share.
         differences = [str(difference) for difference in comparison.differences(new_setup, other, new=True)]
@@ -82,11 +82,12 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
 
 def _other_running_hosts(context: StepContext, host: Host, components: Sequence[str]) -> list[Host]:
     """Return the inventory's hosts that run ``components``, except ``host`` and the dead hosts."""
-    hosts = context.cluster.etcd if list(components) == [ETCD] else context.cluster.masters
+    etcd_only = list(components) == [ETCD]
+    hosts = context.cluster.etcd if etcd_only else context.cluster.masters
     return [other for other in hosts if other.name != host.name and other.name not in context.plan.dead]
 
 
-def _comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
+def _build_comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
     """Return a comparison of the ``running`` setups that also knows the names and addresses of the plan's hosts."""
     # The plan's hosts get empty settings: only their names and addresses matter.
     planned = [setups.Setup(host, setups.ControlPlaneSettings()) for host in context.plan.hosts]

@@ -68,8 +68,8 @@ def inspect(
 def _read_etcd_servers(context: StepContext, masters: Iterable[Host]) -> Mapping[str, Iterable[str]]:
     """Return the ``--etcd-servers`` of each master by name, except for masters whose work the run has postponed."""
     postponed_names = context.later.keys()
-    reachable_masters = hosts_except(masters, postponed_names)
-    return {master.name: running.read_flags(context.ssh, master).etcd_servers for master in reachable_masters}
+    masters_to_query = hosts_except(masters, postponed_names)
+    return {master.name: running.read_flags(context.ssh, master).etcd_servers for master in masters_to_query}
 
 
 def _new_serving_masters(context: StepContext) -> list[Host]:

@@ -66,15 +66,16 @@ def install_hosts(
 
     variables: dict[str, dict[str, Any]] = {}
 
-    def prepare(host: Host) -> None:
+    def collect_variables(host: Host) -> None:
         """Collect the playbook's variables for ``host``."""
+        if group == "masters" and not first:
+            _record_default_etcd_servers(context, host)
         installation = _plan_installation(context, host, group, first=first, start_seconds=start_seconds)
         installer_variables = installer.variables(context.cluster, installation, context.clock.now())
-        variables[host.name] = installer_variables | _common_variables(
-            context, installation, units_to_start, first=first
-        )
+        common_variables = _common_variables(context, installation, units_to_start, first=first)
+        variables[host.name] = installer_variables | common_variables
 
-    failures = failures_on(hosts, prepare)
+    failures = failures_on(hosts, collect_variables)
     prepared_hosts = hosts_except(hosts, failures)
     if not prepared_hosts:
         return failures
@@ -89,13 +90,17 @@ def joined_group(context: StepContext) -> Group:
     return "etcd" if context.plan.adds_to == "etcd" else "masters"
 
 
+def _record_default_etcd_servers(context: StepContext, master: Host) -> None:
+    """Record the members on the other hosts as the ``--etcd-servers`` of ``master``, unless it has a list already."""
+    etcd_servers_by_master = context[ETCD_SERVERS]
+    if master.name not in etcd_servers_by_master:
+        etcd_servers_by_master[master.name] = tuple(other_member_urls(context, master))
+
+
 def _plan_installation(
     context: StepContext, host: Host, group: Group, *, first: bool, start_seconds: int
 ) -> Installation:
     """Return the installer's input for ``host``; the ``first`` host of a cluster inherits nothing from others."""
-    # A joining master that has no --etcd-servers yet uses the members on the other hosts.
-    if group == "masters" and not first and host.name not in context[ETCD_SERVERS]:
-        context[ETCD_SERVERS][host.name] = tuple(other_member_urls(context, host))
 
     def read_certificate_names() -> dict[str, tuple[str, ...]]:
         """Return the names that the certificates of the running hosts share."""
@@ -131,6 +136,7 @@ def _common_variables(
         "node_ip": host.address,
         **dict.fromkeys(_PKI_DIRECTORY_VARIABLES, pki_directory),
         "etcd_wanted": installation.group == "etcd" or etcd_runs_on_masters,
+        # The claim marks the host as belonging to this cluster.
         "scaler_claim": {
             "cluster": context.cluster.name,
             "node": host.name,

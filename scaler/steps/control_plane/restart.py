@@ -39,6 +39,14 @@ if TYPE_CHECKING:
 MEMBER_SECONDS = 120.0
 
 
+@dataclass(frozen=True)
+class _StopCheck:
+    """The result of checking once whether a host may stop."""
+
+    refusal: may_stop.StopRefusal | None
+    leads_other_members: bool = False
+
+
 @dataclass
 class HostRestart:
     """One restart on a host of the control plane.
@@ -56,8 +64,8 @@ class HostRestart:
     may_have_disabled_masters: bool = False
     member_seconds: float = MEMBER_SECONDS
     api_server_seconds: float = READY_SECONDS
-    _disabled_in: list[Balancer] = field(default_factory=list, init=False)
-    _is_leader: bool = field(default=False, init=False)
+    _disabled_in_balancers: list[Balancer] = field(default_factory=list, init=False)
+    _leads_other_members: bool = field(default=False, init=False)
 
     @property
     def is_master(self) -> bool:
@@ -70,34 +78,40 @@ class HostRestart:
         return self.finish(action, remedy)
 
     def refusal(self) -> may_stop.StopRefusal | None:
-        """Return why the host must not stop now, or None if it may.
+        """Return why the host must not stop now, or None if it may."""
+        return self._check_stop().refusal
 
-        Also records for ``take_out`` whether the host's member is the leader of several voting members.
-        """
+    def _check_stop(self) -> _StopCheck:
+        """Check whether etcd and the API can do without the host, and whether its member is etcd's leader."""
+        leads_other_members = False
         if self.stops_member:
             etcd_state = self.context.etcd.inspect()
             member = etcd_state.at(peer_url(self.host))
             if etcd_refusal := may_stop.refuse_stop(etcd_state, member, self.policy):
-                return etcd_refusal
+                return _StopCheck(etcd_refusal)
             has_other_voting_members = len(etcd_state.voting_members) > 1
-            self._is_leader = member == etcd_state.leader and has_other_voting_members
+            is_leader = member == etcd_state.leader
+            leads_other_members = is_leader and has_other_voting_members
 
         other_masters_must_be_ready = self.is_master and self.policy.needs_all_others
         if other_masters_must_be_ready:
-            return self._refuse_unready_masters()
+            return _StopCheck(self._refuse_unready_masters(), leads_other_members)
         # The last master that is up needs no check here: backends.disable refuses to disable it.
-        return None
+        return _StopCheck(refusal=None, leads_other_members=leads_other_members)
 
     def wait_until_safe_to_stop(self) -> None:
         """Wait a moment until the cluster can do without the host; raises GuardError if it cannot."""
 
-        def read_refusal() -> may_stop.StopRefusal | None:
+        def check_and_record_leader() -> may_stop.StopRefusal | None:
             try:
-                return self.refusal()
+                check = self._check_stop()
             except ScalerError as error:
                 return may_stop.StopRefusal(error.message or error.kind)
+            # take_out decides by the last check whether to move the leadership.
+            self._leads_other_members = check.leads_other_members
+            return check.refusal
 
-        refusal = wait_while(self.context.clock, read_refusal, timeout=TIMEOUT_SECONDS, every=1.0)
+        refusal = wait_while(self.context.clock, check_and_record_leader, timeout=TIMEOUT_SECONDS, every=1.0)
         if refusal:
             raise GuardError(
                 f"{self.host.name} cannot go out of service now: {refusal.text}; waited {limit_text(TIMEOUT_SECONDS)}",
@@ -111,20 +125,20 @@ class HostRestart:
         the API does not answer without the host, the host is enabled again and the error is raised.
         """
         self.wait_until_safe_to_stop()
-        if self.moves_leader and self._is_leader:
+        if self.moves_leader and self._leads_other_members:
             MOVE_ETCD_LEADER.apply(self.context, [self.host])
         if not self.is_master:
             return False
 
         self.enable_masters_left_disabled()
-        self._disabled_in = backends.disable(self.context, self.host)
-        if not self._disabled_in:
+        self._disabled_in_balancers = backends.disable(self.context, self.host)
+        if not self._disabled_in_balancers:
             return False
         try:
             # The API must still answer through the load balancers, now from the other masters.
             backends.must_answer(self.context)
         except ScalerError:
-            backends.enable(self.context, self._disabled_in, self.host)
+            backends.enable(self.context, self._disabled_in_balancers, self.host)
             raise
         return True
 
@@ -137,9 +151,9 @@ class HostRestart:
         try:
             failures = self._act_and_verify(action, remedy)
         except ScalerError as error:
-            if not self._disabled_in:
+            if not self._disabled_in_balancers:
                 raise
-            balancers = ", ".join(balancer.name for balancer in self._disabled_in)
+            balancers = ", ".join(balancer.name for balancer in self._disabled_in_balancers)
             cause = error.message.removeprefix(f"{self.host.name}: ")
             raise StepError(
                 f"{self.host.name}: {cause}\n{balancers} send nothing to it until this command is run again",
@@ -169,9 +183,9 @@ class HostRestart:
 
     def put_back(self) -> None:
         """Enable the master, and wait until it is up in the load balancers in which it was disabled."""
-        if self._disabled_in:
-            backends.enable(self.context, self._disabled_in, self.host)
-            backends.must_be_up(self.context, self._disabled_in, self.host)
+        if self._disabled_in_balancers:
+            backends.enable(self.context, self._disabled_in_balancers, self.host)
+            backends.must_be_up(self.context, self._disabled_in_balancers, self.host)
         # A master that an earlier run left disabled may have become ready only by this restart.
         self.enable_masters_left_disabled()
 

@@ -44,8 +44,10 @@ class ApiServersRestarted(FixedDescription):
         forget_removed(context, leaving)
         enable_ready_masters(context, excluding=leaving)
 
-        leaving_urls = {peer_url(host) for host in leaving}
-        staying_members = [member for member in context.etcd.members() if leaving_urls.isdisjoint(member.peer_urls)]
+        leaving_peer_urls = {peer_url(host) for host in leaving}
+        staying_members = [
+            member for member in context.etcd.members() if leaving_peer_urls.isdisjoint(member.peer_urls)
+        ]
         staying_masters = hosts_except(context.masters, {host.name for host in leaving})
         for master in staying_masters:
             urls_with_own_first = client_urls(staying_members, first=master)
@@ -68,7 +70,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
     If ``master`` is the only backend of the load balancers, the restart is left to the operator.
     """
     installer = context.installer.masters
-    run_on_master = partial(_play_on, context, master)
+    run_on_master = partial(_run_playbook_on_master, context, master)
     running_urls = running.read_flags(context.ssh, master).etcd_servers
     if set(running_urls) == set(urls):
         # No restart is needed. Only make sure that the files on the host have the running list too.
@@ -76,7 +78,7 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
         return
 
     context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
-    restart = HostRestart(context, master, may_stop.RESTART)
+    restart = HostRestart(context, master, policy=may_stop.RESTART)
     is_out_of_service = restart.take_out()
     if is_out_of_service:
         restart.finish(
@@ -93,13 +95,14 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
             hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
         )
     installer.write_etcd_servers(context.ssh, run_on_master, master, urls, restart=False)
-    context.later[master.name] = (
+    postponed_work_by_host = context.later
+    postponed_work_by_host[master.name] = (
         "its API server is not restarted, since the load balancers have no other backend; to apply the new "
         f"--etcd-servers, run: systemctl restart {APISERVER}"
     )
 
 
-def _play_on(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
+def _run_playbook_on_master(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
     """Run ``playbook`` on one master; raises StepError if it fails."""
     host_variables = {"node_name": master.name, "node_ip": master.address, **variables}
     failures = run_playbook(context, playbook, "masters", [master], {master.name: host_variables})

@@ -17,8 +17,9 @@ from scaler.steps.base import failures_on, hosts_except, must_run
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, joined_group, reset_host
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Container, Sequence
 
+    from scaler.gateways.ssh.https import HttpResponse
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
@@ -43,20 +44,21 @@ class MasterStaged:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
-        # The empty list means that no unit is started.
         failures = install_hosts(context, hosts, units_to_start=[], send_binaries_ahead=True)
-        members = _etcd_hosts_after_join(context, failures)
+        members = _etcd_hosts_after_join(context, failed_names=failures.keys())
         running_members = hosts_except(members, {host.name for host in hosts})
 
-        def test(host: Host) -> None:
+        def check_host(host: Host) -> None:
             """Check the host's certificates, and its connections to and from etcd's members."""
             _must_have_all_names(context, host)
+            responses = _connect_to_members(context, host, running_members)
             # A member's certificate needs pinning if it is valid, but OpenSSL refuses it.
-            needs_pinning = _must_reach_members(context, host, running_members)
+            needs_pinning = any(response.pinned for response in responses)
             other_members = hosts_except(members, {host.name})
             _must_be_reached_by_members(context, host, other_members, pin=needs_pinning)
 
-        return failures | failures_on(hosts_except(hosts, failures), test)
+        installed_hosts = hosts_except(hosts, failures)
+        return failures | failures_on(installed_hosts, check_host)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop the units and restore the host's previous state."""
@@ -64,11 +66,11 @@ class MasterStaged:
         send_ahead.undo(context, host)
 
 
-def _etcd_hosts_after_join(context: StepContext, failures: Failures) -> list[Host]:
+def _etcd_hosts_after_join(context: StepContext, *, failed_names: Container[str]) -> list[Host]:
     """Return the inventory's etcd hosts, and the joining hosts that get a member and have not failed."""
     hosts_by_name = {host.name: host for host in context.cluster.etcd}
     if _adds_etcd_members(context):
-        for host in hosts_except(context.plan.joining, failures):
+        for host in hosts_except(context.plan.joining, failed_names):
             hosts_by_name[host.name] = host
     return list(hosts_by_name.values())
 
@@ -95,11 +97,10 @@ def _must_have_all_names(context: StepContext, host: Host) -> None:
             )
 
 
-def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host]) -> bool:
+def _connect_to_members(context: StepContext, host: Host, members: Sequence[Host]) -> list[HttpResponse]:
     """Connect to each member's client and peer port with the certificates that the host will use there.
 
-    Raises StepError if a connection fails. Returns whether a member's certificate had to be pinned, which is needed
-    for a valid certificate that OpenSSL refuses.
+    Returns the responses; raises StepError if a connection fails.
     """
     installer = context.installer.masters
     requests: list[https.Request] = []
@@ -117,7 +118,7 @@ def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host
                 f"{host.name} cannot connect to etcd at {request.address}:{request.port}: {response.error}",
                 hint="check firewalls between the two, and that both have certificates of the same CA",
             )
-    return any(response.pinned for response in responses)
+    return responses
 
 
 def _must_be_reached_by_members(context: StepContext, host: Host, members: Sequence[Host], *, pin: bool) -> None:
@@ -132,15 +133,16 @@ def _must_be_reached_by_members(context: StepContext, host: Host, members: Seque
     if _runs_etcd(context, host):
         # An earlier run has started the learner, so no listener is needed. Test only the peer port: a learner
         # answers on its client port only after it has caught up.
-        errors_by_member = on_each(members, lambda member: _why_unreached(context, member, host, ports=(2380,)))
+        errors_by_member = on_each(members, lambda member: _why_unreachable(context, member, host, ports=(2380,)))
     else:
         ports = (2379, 2380)
         listen = partial(
             https.listen, context.ssh, host, ports, files=tls_files, path=_PROBE_PATH, pinned=pinned_certificates
         )
         with Threads(1) as pool:
+            # The listener runs in the background while the members connect.
             listener = pool.submit(listen, clients=len(members), seconds=LISTEN_SECONDS)
-            errors_by_member = on_each(members, lambda member: _why_unreached(context, member, host, ports))
+            errors_by_member = on_each(members, lambda member: _why_unreachable(context, member, host, ports))
             listener.result()
     for name, error in errors_by_member.items():
         if error:
@@ -157,14 +159,15 @@ def _runs_etcd(context: StepContext, host: Host) -> bool:
     return state in {"SubState=running", "SubState=start"}
 
 
-def _why_unreached(context: StepContext, source: Host, target: Host, ports: Sequence[int]) -> str:
+def _why_unreachable(context: StepContext, source: Host, target: Host, ports: Sequence[int]) -> str:
     """Connect from ``source`` to the ``ports`` of ``target``, with retries; return the error, or an empty string."""
 
     def connect(port: int) -> str:
         """Send one request to ``port`` of the new host; return the error, if any."""
         files = context.installer.masters.etcd_tls(peer=True)
         request = https.Request(address=target.address, port=port, path=_PROBE_PATH, **files)
-        return https.send(context.ssh, source, [request], seconds=3)[0].error
+        responses = https.send(context.ssh, source, [request], seconds=3)
+        return responses[0].error
 
     for port in ports:
         if why := wait_while(context.clock, partial(connect, port), timeout=LISTEN_SECONDS / 2, every=0.5):
