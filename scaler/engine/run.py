@@ -67,7 +67,7 @@ class Engine:
         interrupts: Interrupts | None = None,
         *,
         run: str = "",
-        before: EarlierRuns | None = None,
+        earlier_runs: EarlierRuns | None = None,
     ) -> None:
         self._context = context
         # A rollback uses the context of the run that it rolls back, but has its own name and journal.
@@ -81,7 +81,7 @@ class Engine:
         self._why_not_undone_by_host: dict[str, str] = {}
         self._errors_by_host: dict[str, ScalerError] = {}
         self._begun_steps: list[StepSpec] = []
-        self._earlier_runs = before or EarlierRuns()
+        self._earlier_runs = earlier_runs or EarlierRuns()
         self._why_irreversible_by_host = self._earlier_runs.reasons_not_to_undo()
         # The hosts that passed an irreversible step in this run.
         self._newly_irreversible_hosts: set[str] = set()
@@ -97,8 +97,8 @@ class Engine:
     def run(self) -> Outcome:
         """Run every step; the outcome has the failed hosts. An interruption undoes nothing and raises AbortedError."""
         plan = self._context.plan
-        with self._reporting(plan, self._continuation_hint):
-            # Until a step begins, messages belong to no step or host; ``context.finish`` may send some.
+        with self._reporting_start_and_errors(plan, self._continuation_hint):
+            # Until the first step begins, messages belong to no step and no host.
             self._route_messages(step="", names=())
             try:
                 for spec in plan.steps:
@@ -120,7 +120,7 @@ class Engine:
         for name, started in begun.items():
             self._begun_steps += [StepSpec(step=step, hosts=(name,)) for step in started]
         self._why_irreversible_by_host = dict(keeps)
-        with self._reporting(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
+        with self._reporting_start_and_errors(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:
                 if self.interrupts.count > 0:
                     raise AbortedError(f"stopped before {host.name}, in run {self._run}")
@@ -132,7 +132,7 @@ class Engine:
         return self._finish(rolled_back)
 
     @contextmanager
-    def _reporting(self, plan: AnyPlan, hint: Callable[[], str]) -> Iterator[None]:
+    def _reporting_start_and_errors(self, plan: AnyPlan, hint: Callable[[], str]) -> Iterator[None]:
         """Send ``run-started``, handle signals during the block, and send ``run-ended`` if an error ends the block.
 
         ``hint`` returns the commands that continue the run; they are added to the error.
@@ -165,7 +165,8 @@ class Engine:
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
         """Postpone the smoke tests that could not run, send the run's last event, and return the outcome."""
-        for name, why in self._context.untested.items():
+        why_untested_by_host = self._context.untested
+        for name, why in why_untested_by_host.items():
             if name not in self._failed_hosts:
                 self._context.postpone(name, why)
         outcome = Outcome(
@@ -202,7 +203,7 @@ class Engine:
         return tuple(host.name for host in plan.hosts if host.name not in unfinished)
 
     def _waiting_hosts(self) -> tuple[str, ...]:
-        """Return the hosts that have not failed and have steps that were not started."""
+        """Return the hosts that have not failed, but were stopped or still have a step that has not begun."""
         if self._failed_hosts and self._context.plan.on_failure == "undo-all":
             # The failure has started the rollback of all hosts, so none waits for a step.
             return ()
@@ -232,23 +233,24 @@ class Engine:
         if failures:
             self._handle_failures(plan, failures)
         self._end_step(spec, succeeded)
-        other_hosts_continue = plan.on_failure in {"isolate", "undo"}
-        return not failures or other_hosts_continue
+        continues_despite_failures = plan.on_failure in {"isolate", "undo"}
+        return not failures or continues_despite_failures
 
     def _begin_step(self, spec: StepSpec, names: Sequence[str]) -> None:
         """Check the clock and the Lease, then record that the step starts on the hosts ``names``."""
         self._check_clock()
-        self._context.fence()
-        changed_members = self._take_roster_update()
-        self._send("step-intent", spec.step, names, data=changed_members)
+        must_hold_lease = self._context.fence
+        must_hold_lease()
+        roster_if_changed = self._take_roster_update()
+        self._send("step-intent", spec.step, names, data=roster_if_changed)
         self._route_messages(spec.step, names)
         self._begun_steps.append(spec)
 
     def _end_step(self, spec: StepSpec, succeeded: Sequence[str]) -> None:
         """Record that the step is done on the hosts that ``succeeded``, and clear its result for the next step."""
         result_message = self._context.step_result
-        changed_members = self._take_roster_update()
-        self._send("step-done", spec.step, succeeded, message=result_message, data=changed_members)
+        roster_if_changed = self._take_roster_update()
+        self._send("step-done", spec.step, succeeded, message=result_message, data=roster_if_changed)
         self._context.step_result = ""
 
     def _record_results(self, step: str, succeeded: Sequence[str], failures: Failures) -> None:
@@ -266,10 +268,11 @@ class Engine:
         The data is empty if there is no roster, or if it has not changed since the last call.
         """
         previous = self._reported_roster
-        self._reported_roster = self._context.roster()
-        if not self._reported_roster or self._reported_roster == previous:
+        current = self._context.roster()
+        self._reported_roster = current
+        if not current or current == previous:
             return {}
-        return {roster.KEY: self._reported_roster.model_dump(mode="json")}
+        return {roster.KEY: current.model_dump(mode="json")}
 
     def _handle_failures(self, plan: AnyPlan, failures: Collection[str]) -> None:
         """Roll back the hosts that failed, and as many others as ``plan.on_failure`` says."""
@@ -401,9 +404,9 @@ class Engine:
             finally:
                 self._events_in_progress -= 1
         if self._delayed_notice and not self._events_in_progress:
-            message = self._delayed_notice
+            signal_notice = self._delayed_notice
             self._delayed_notice = ""
-            self._send("notice", message=message)
+            self._send("notice", message=signal_notice)
 
     def _notify(self, observer: Observer, event: Event) -> None:
         """Pass ``event`` to one observer; a ScalerError ends the run, and any other error only drops the observer."""

@@ -25,8 +25,8 @@ def path(cluster: str, run: str) -> Path:
 
 def record(cluster: Cluster | CloudCluster, run: str) -> None:
     """Store the server and the CA that the command's kubeconfig names, as the cluster in which ``run`` began."""
-    pin = pins.find(cluster.settings.admin_kubeconfig)
-    server_and_ca = pin.identity if pin else None
+    pinned_kubeconfig = pins.find(cluster.settings.admin_kubeconfig)
+    server_and_ca = pinned_kubeconfig.identity if pinned_kubeconfig else None
     if server_and_ca:
         content = json.dumps(server_and_ca._asdict()).encode()
         write_atomically(path(cluster.name, run), content, mode=0o600)

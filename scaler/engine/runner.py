@@ -73,8 +73,9 @@ class Runner(Protocol):
             lease = leases.read(self.kube)
             self.lease_version_at_planning = lease.version
             self.other_run = None
-            if lease.held and not self._has_ended(lease.held):
-                self.other_run = lease.held
+            held_lease = lease.held
+            if held_lease and not self._has_ended(held_lease):
+                self.other_run = held_lease
         except ScalerError as e:
             # Planning itself reports an API that does not answer.
             self.lease_version_at_planning = _UNKNOWN_LEASE_VERSION
@@ -122,7 +123,8 @@ class Runner(Protocol):
         past_runs = [] if changes_cloud_pools else history.runs(self.name)
         continued_runs = history.earlier_runs(plan, past_runs)
         continued_runs.restore_into(context)
-        return self.run_with_journal(plan, run, context, observers, Engine.run, continued_runs)
+        run_all_steps = Engine.run
+        return self.run_with_journal(plan, run, context, observers, run_all_steps, continued_runs)
 
     def run_with_journal(
         self,
@@ -131,11 +133,11 @@ class Runner(Protocol):
         context: RunContext,
         observers: Iterable[Observer],
         act: Callable[[Engine], Outcome],
-        before: EarlierRuns | None = None,
+        earlier_runs: EarlierRuns | None = None,
     ) -> Outcome:
         """Open the journal of ``run``, take the Lease, build an engine, and return the outcome of ``act(engine)``.
 
-        The journal is also uploaded to the cluster. ``before`` has the earlier runs that this run continues.
+        The journal is also uploaded to the cluster. ``earlier_runs`` are the runs that this run continues.
         """
         observers = tuple(observers)
         interrupts = Interrupts()
@@ -148,7 +150,8 @@ class Runner(Protocol):
                 # Store the cluster's identity, so that the run cannot be continued in another cluster.
                 run_clusters.record(self.cluster, run)
                 uploader = Uploader(self.name, context, journal, self.shared_journals)
-                engine = Engine(context, [journal, uploader, *observers], interrupts, run=run, before=before)
+                all_observers: list[Observer] = [journal, uploader, *observers]
+                engine = Engine(context, all_observers, interrupts, run=run, earlier_runs=earlier_runs)
                 try:
                     outcome = act(engine)
                 except ScalerError:
@@ -170,12 +173,15 @@ class Runner(Protocol):
         """Hold the cluster's Lease until the block ends.
 
         If the plan starts without an API, the Lease is taken only when a step calls ``context.take_lease``.
+        Once it is taken, ``context.fence`` checks that the run still holds it.
         """
         names = " ".join(host.name for host in plan.hosts)
         holder = lock.this_process(f"{plan.change} {names}", self.clock.now(), run)
         seconds = self.cluster.settings.lease_seconds
-        warn_if_not_released = partial(self._notify, observers, "lease-left", run)
         stack = ExitStack()
+
+        def warn_if_not_released(message: str) -> None:
+            self._notify(observers, "lease-left", run, message)
 
         def take(expected_version: str | None) -> None:
             """Acquire the Lease until the run ends, and let the engine check it before each step."""
@@ -189,7 +195,7 @@ class Runner(Protocol):
             if plan.without_api:
                 context.take_lease = partial(take, expected_version=None)
             else:
-                take(self.lease_version_at_planning)
+                take(expected_version=self.lease_version_at_planning)
             yield
 
     def _has_ended(self, held: Held) -> bool:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def has_undo(begun: Sequence[str]) -> bool:
     """Return whether any of the ``begun`` steps has changes to undo."""
-    return not all(isinstance(steps.find(step), NoUndo) for step in begun)
+    return any(not isinstance(steps.find(step), NoUndo) for step in begun)
 
 
 def commit_reason(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str]) -> str:

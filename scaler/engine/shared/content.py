@@ -38,10 +38,10 @@ class Filter:
         self._message_limit = _MAX_MESSAGE_LENGTH
 
     def line(self, event: Event) -> bytes:
-        """Return the next event as a line of JSON, without secrets, local data and control characters."""
+        """Return ``event`` as a line of JSON, without secrets, local data and control characters."""
         data = event.data
         if event.kind == "run-started":
-            self._configure(event)
+            self._set_secrets_and_message_limit(event)
             data = self._shared_plan(data)
         elif event.kind == "step-fact":
             data = _shareable_part(data, path="fact")
@@ -54,13 +54,14 @@ class Filter:
         shared = Event(**_strip_control_characters(fields))
         return shared.model_dump_json(exclude_defaults=True).encode() + b"\n"
 
-    def _configure(self, first: Event) -> None:
+    def _set_secrets_and_message_limit(self, first: Event) -> None:
         """Take from the run's ``first`` event the secrets to redact, and the length that each message may have."""
         self._secrets = set()
         for host in first.data.get("hosts", ()):
             self._secrets.update(secrets_in(host.get("variables")))
         length_per_host = _MAX_TOTAL_LENGTH // max(1, len(first.hosts))
-        self._message_limit = max(_MIN_MESSAGE_LIMIT, min(_MAX_MESSAGE_LENGTH, length_per_host))
+        capped_length = min(length_per_host, _MAX_MESSAGE_LENGTH)
+        self._message_limit = max(capped_length, _MIN_MESSAGE_LIMIT)
 
     def _shared_plan(self, plan: dict[str, Any]) -> dict[str, Any]:
         """Return the part of ``plan`` that other machines may read, with redacted warnings."""
@@ -68,21 +69,24 @@ class Filter:
         is_pool_plan = "wants" in plan
         catalog_entry = find_change(plan["change"], of_pools=is_pool_plan)
         warnings = [self._redact_and_shorten(warning) for warning in plan.get("warnings", ())]
-        shared_plan = _shareable_part(plan, path="plan", more_keys=catalog_entry.fields)
+        shared_plan = _shareable_part(plan, path="plan", extra_shared_keys=catalog_entry.fields)
         return {**shared_plan, "warnings": warnings}
 
     def _redact_and_shorten(self, text: str) -> str:
         """Return ``text`` without secrets, shortened to the limit for one message."""
         # More is redacted than is kept, so that a secret which crosses the limit is still recognised.
-        text = redact(text[: 4 * self._message_limit], self._secrets)
-        return text if len(text) <= self._message_limit else text[: self._message_limit - 1] + "…"
+        searched_length = 4 * self._message_limit
+        redacted = redact(text[:searched_length], self._secrets)
+        if len(redacted) <= self._message_limit:
+            return redacted
+        return redacted[: self._message_limit - 1] + "…"
 
 
-def _shareable_part(value: Any, path: str, more_keys: Collection[str] = ()) -> Any:  # noqa: ANN401 - any JSON value
+def _shareable_part(value: Any, path: str, extra_shared_keys: Collection[str] = ()) -> Any:  # noqa: ANN401 - any JSON value
     """Return the part of the JSON ``value`` that may be shared; ``path`` is its dotted place, like ``plan.hosts``.
 
-    Local keys are dropped. Shared keys and ``more_keys`` are kept. Any other key gets the value NOT_SHARED, so that
-    another machine refuses a plan that depends on the key.
+    A key in LOCAL_KEYS is dropped. A key in SHARED_KEYS or ``extra_shared_keys`` is kept. Any other key gets the value
+    NOT_SHARED, so that another machine refuses a plan that depends on the key.
     """
     if isinstance(value, list):
         return [_shareable_part(item, path) for item in value]
@@ -91,13 +95,13 @@ def _shareable_part(value: Any, path: str, more_keys: Collection[str] = ()) -> A
     has_arbitrary_keys = path in SHARED_MAPPINGS
     if has_arbitrary_keys:
         return {name: _shareable_part(item, f"{path}.*") for name, item in value.items()}
-    shared_keys = {*SHARED_KEYS.get(path, ()), *more_keys}
+    shared_keys = {*SHARED_KEYS.get(path, ()), *extra_shared_keys}
     result = {}
     for key, item in value.items():
         if key in LOCAL_KEYS.get(path, ()):
             continue
-        # An empty value reveals nothing.
-        if key in shared_keys or not item:
+        has_nothing_to_hide = not item
+        if key in shared_keys or has_nothing_to_hide:
             result[key] = _shareable_part(item, f"{path}.{key}")
         else:
             result[key] = NOT_SHARED

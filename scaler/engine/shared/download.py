@@ -43,7 +43,7 @@ class SharedJournals:
 
     @property
     def warning(self) -> str:
-        """Return what the error means for the user; empty without one."""
+        """Return the warning about a failed download; empty if the download succeeded."""
         if self.error is None:
             return ""
         if self.forbidden:
@@ -57,15 +57,15 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
     Relevant are the unfinished runs, all runs after them, and the ``newest`` most recent runs. Raises ScalerError if
     the listing fails. A failure to copy is returned as the result's ``error``.
     """
-    kube = kube.within(_REQUEST_SECONDS)
+    kube_with_timeout = kube.within(_REQUEST_SECONDS)
     began = clock.monotonic()
-    stored = journals.list_stored(kube)
+    stored = journals.list_stored(kube_with_timeout)
     try:
-        _update_copies(kube, clock, cluster, stored, newest)
+        _update_copies(kube_with_timeout, clock, cluster, stored, newest)
     except ScalerError as e:
         return SharedJournals(stored, error=e)
     except OSError as e:
-        return SharedJournals(stored, ScalerError(f"{copies_dir(cluster)} cannot be written: {e.strerror}"))
+        return SharedJournals(stored, error=ScalerError(f"{copies_dir(cluster)} cannot be written: {e.strerror}"))
     return SharedJournals(stored, seconds=clock.monotonic() - began)
 
 
@@ -75,18 +75,16 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
     ``newest`` is the number of recent runs to copy besides the unfinished ones.
     """
     old_entries = index.read(cluster)
-    own_runs = run_names(cluster)
+    runs_started_here = run_names(cluster)
     copied_runs = {path.stem for path in copies_dir(cluster).glob("*.jsonl")}
-    # The Lease is read before the journals: a run that has released it has stored its end.
-    running_run = _read_lease_holder(kube, clock, stored, own_runs)
-    entries = _refresh_entries(old_entries, stored, own_runs, running_run)
+    # The Lease is read before the journals: if a run has released the Lease, its journal is complete.
+    run_holding_lease = _read_lease_holder(kube, clock, stored, runs_started_here)
+    entries = _refresh_entries(old_entries, stored, runs_started_here, run_holding_lease)
 
-    # The local journals are read only if there may be something to copy or to delete.
-    has_runs_of_other_machines = bool(copied_runs) or not own_runs.issuperset(stored)
+    has_runs_of_other_machines = bool(copied_runs) or any(name not in runs_started_here for name in stored)
     has_unfinished_runs = any(journal.needed for journal in stored.values())
-    local_runs = []
-    if newest or has_unfinished_runs or has_runs_of_other_machines:
-        local_runs = history.runs(cluster)
+    may_copy_or_delete = newest != 0 or has_unfinished_runs or has_runs_of_other_machines
+    local_runs = history.runs(cluster) if may_copy_or_delete else []
 
     for journal in list(_journals_to_copy(stored, local_runs, entries, newest)):
         has_current_copy = journal.run in copied_runs and entries[journal.run].version == journal.version
@@ -95,10 +93,9 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
 
     deleted_from_cluster = copied_runs - stored.keys()
     obsolete_copies = _obsolete_copies(deleted_from_cluster, local_runs)
-    for name in obsolete_copies:
-        (copies_dir(cluster) / f"{name}.jsonl").unlink(missing_ok=True)
-    # The other copies stay, and keep their entry in the index.
-    for name in deleted_from_cluster - obsolete_copies:
+    _delete_copies(cluster, obsolete_copies)
+    kept_copies = deleted_from_cluster - obsolete_copies
+    for name in kept_copies:
         if name in old_entries and name not in entries:
             entries[name] = old_entries[name].model_copy(update={"running": False})
 
@@ -107,9 +104,17 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
         index.write(cluster, entries)
 
 
-def _read_lease_holder(kube: Kube, clock: Clock, stored: Mapping[str, StoredJournal], own_runs: set[str]) -> str:
+def _delete_copies(cluster: str, runs: set[str]) -> None:
+    """Delete this machine's copies of the journals of ``runs``."""
+    for run in runs:
+        (copies_dir(cluster) / f"{run}.jsonl").unlink(missing_ok=True)
+
+
+def _read_lease_holder(
+    kube: Kube, clock: Clock, stored: Mapping[str, StoredJournal], runs_started_here: set[str]
+) -> str:
     """Return the run that holds the Lease; empty if none does, or if all runs of other machines have ended."""
-    journals_of_other_machines = [journal for name, journal in stored.items() if name not in own_runs]
+    journals_of_other_machines = [journal for name, journal in stored.items() if name not in runs_started_here]
     if all(journal.summary.ended for journal in journals_of_other_machines):
         return ""
     held_lease = lease.inspect(kube)
@@ -120,18 +125,22 @@ def _read_lease_holder(kube: Kube, clock: Clock, stored: Mapping[str, StoredJour
 
 
 def _refresh_entries(
-    old_entries: Mapping[str, IndexEntry], stored: Mapping[str, StoredJournal], own_runs: set[str], running_run: str
+    old_entries: Mapping[str, IndexEntry],
+    stored: Mapping[str, StoredJournal],
+    runs_started_here: set[str],
+    run_holding_lease: str,
 ) -> dict[str, IndexEntry]:
     """Return up-to-date index entries for this machine's own runs, and for the journals ``stored`` in the cluster."""
     entries = {}
     for name, entry in old_entries.items():
-        is_only_on_this_machine = name in own_runs and name not in stored
+        is_only_on_this_machine = name in runs_started_here and name not in stored
         if is_only_on_this_machine:
             # Only the journals of finished runs are deleted from the cluster.
-            counts_as_finished = entry.settled or _was_deleted(entry, stored)
+            was_known_as_finished = entry.settled
+            counts_as_finished = was_known_as_finished or _was_deleted_from_cluster(entry, stored)
             entries[name] = entry.model_copy(update={"running": False, "settled": counts_as_finished})
     for name, journal in stored.items():
-        entries[name] = _current_entry(journal, old_entries.get(name), running=(name == running_run))
+        entries[name] = _current_entry(journal, old_entries.get(name), running=(name == run_holding_lease))
     return entries
 
 
@@ -146,7 +155,7 @@ def _current_entry(journal: StoredJournal, old_entry: IndexEntry | None, *, runn
     return entry.model_copy(update=changes)
 
 
-def _was_deleted(entry: IndexEntry, stored: Mapping[str, StoredJournal]) -> bool:
+def _was_deleted_from_cluster(entry: IndexEntry, stored: Mapping[str, StoredJournal]) -> bool:
     """Return whether a later run has deleted the Secret of this run, which it does only with a finished one."""
     if entry.unsent:
         return False
@@ -166,9 +175,10 @@ def _journals_to_copy(
     newest_first = reversed(list(stored.values()))
     for position, journal in enumerate(newest_first):
         if local_run := local_runs.get(journal.run):
-            needs_copy = local_run.is_copy or _is_behind(local_run, journal)
+            needs_copy = local_run.is_copy or _own_journal_lacks_events(local_run, journal)
         else:
-            is_requested = position < newest and not entries[journal.run].pruned
+            was_deleted_here = entries[journal.run].pruned
+            is_requested = position < newest and not was_deleted_here
             # All runs from the oldest unfinished one onwards are copied: a later run may have finished its work.
             sort_time = journal.summary.order
             may_affect_unfinished_run = unfinished_since is not None and sort_time >= unfinished_since
@@ -184,7 +194,7 @@ def _oldest_unfinished_time(stored: Mapping[str, StoredJournal], local_runs: Seq
     return min(sort_times, default=None)
 
 
-def _is_behind(run: Run, stored: StoredJournal) -> bool:
+def _own_journal_lacks_events(run: Run, stored: StoredJournal) -> bool:
     """Return whether this machine's own journal of ``run`` lacks events that the cluster has ``stored``.
 
     The journal here is written first, so it is behind only if it was damaged, or restored.
@@ -219,9 +229,9 @@ def _obsolete_copies(deleted: set[str], local: Sequence[Run]) -> set[str]:
     """
     if not deleted:
         return set()
-    own_runs = {run.name for run in local if not run.is_copy}
-    linked_runs = prune.related_to(own_runs, local)
-    # The cluster loses the journal of an unfinished run only in an etcd restore, so such a copy is outdated.
+    runs_started_here = {run.name for run in local if not run.is_copy}
+    linked_runs = prune.related_to(runs_started_here, local)
+    # The Secret of an unfinished run disappears only when etcd is restored, which makes the run's copy outdated.
     outdated_copies = {run.name for run in history.unfinished(local) if run.is_copy}
     runs_to_keep = linked_runs - outdated_copies
     return deleted - runs_to_keep

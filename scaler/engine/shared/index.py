@@ -42,12 +42,13 @@ class _Index(Value):
 def read(cluster: str) -> dict[str, IndexEntry]:
     """Return the entries by run; none if the file is missing or damaged, since the next download writes it again."""
     with suppress(OSError, ValueError):
-        return _Index.model_validate_json((copies_dir(cluster) / "index.json").read_bytes()).runs
+        content = (copies_dir(cluster) / "index.json").read_bytes()
+        return _Index.model_validate_json(content).runs
     return {}
 
 
 def write(cluster: str, entries: Mapping[str, IndexEntry]) -> None:
-    """Replace the entries; raises OSError."""
+    """Replace the index file with ``entries``; raises OSError if the file cannot be written."""
     content = _Index(version=1, runs=dict(entries)).model_dump_json(exclude_defaults=True).encode()
     copies_dir(cluster).mkdir(mode=0o700, exist_ok=True)
     write_atomically(copies_dir(cluster) / "index.json", content, mode=0o600)

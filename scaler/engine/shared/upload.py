@@ -58,7 +58,8 @@ class _RedactedJournal:
 
     def update(self, events: Sequence[Event]) -> None:
         """Append the new events; ``events`` is the whole journal so far."""
-        for event in events[len(self.events) :]:
+        new_events = events[len(self.events) :]
+        for event in new_events:
             self.content += self._filter.line(event)
             self.events.append(event)
 
@@ -68,13 +69,15 @@ class _RedactedJournal:
         ``needed`` marks the journal as one that must stay in the cluster.
         """
         changes = list(self._inventory_changes())
+        balancer_changes = tuple(change for change in changes if change.group == "loadbalancers")
+        other_host_changes = tuple(change for change in changes if change.group != "loadbalancers")
         summary = JournalSummary(
             order=sort_time,
             events=len(self.events),
             ended=self.events[-1].kind == "run-ended",
-            inventory=tuple(change for change in changes if change.group != "loadbalancers"),
-            balancers=tuple(change for change in changes if change.group == "loadbalancers"),
-            endpoint=self._finished_move(),
+            inventory=other_host_changes,
+            balancers=balancer_changes,
+            endpoint=self._finished_endpoint_move(),
         )
         journal = StoredJournal(self.events[0].run, version, needed, summary)
         return journals.write(kube, journal, bytes(self.content))
@@ -87,7 +90,7 @@ class _RedactedJournal:
                 names += event.hosts
         return names
 
-    def _finished_move(self) -> EndpointChange | None:
+    def _finished_endpoint_move(self) -> EndpointChange | None:
         """Return the run's move to another API endpoint, once its last step is done; None for other runs."""
         plan = self.events[0].data
         move = summarize_move(plan)
@@ -101,19 +104,21 @@ class _RedactedJournal:
 
     def _inventory_changes(self) -> Iterator[InventoryChange]:
         """Yield the removals and additions of hosts that the run has written into its inventory so far."""
-        # In the plan's JSON, "leaves" and "makes" are the groups that hosts leave and join.
         plan = self.events[0].data
-        dead = set(plan.get("dead", ()))
+        dead_hosts = set(plan.get("dead", ()))
         removed = self._hosts_that_completed("removes-from-inventory")
-        running = tuple(name for name in removed if name not in dead)
-        lost = tuple(name for name in removed if name in dead)
+        removed_alive = tuple(name for name in removed if name not in dead_hosts)
+        removed_dead = tuple(name for name in removed if name in dead_hosts)
         added = tuple(self._hosts_that_completed("adds-to-inventory"))
-        if running:
-            yield InventoryChange(group=plan["leaves"], joins=False, dead=False, hosts=running[:_MAX_NAMED_HOSTS])
-        if lost:
-            yield InventoryChange(group=plan["leaves"], joins=False, dead=True, hosts=lost[:_MAX_NAMED_HOSTS])
+        if removed:
+            old_group = plan["leaves"]
+            if removed_alive:
+                yield InventoryChange(group=old_group, joins=False, dead=False, hosts=removed_alive[:_MAX_NAMED_HOSTS])
+            if removed_dead:
+                yield InventoryChange(group=old_group, joins=False, dead=True, hosts=removed_dead[:_MAX_NAMED_HOSTS])
         if added:
-            yield InventoryChange(group=plan["makes"], joins=True, hosts=added[:_MAX_NAMED_HOSTS])
+            new_group = plan["makes"]
+            yield InventoryChange(group=new_group, joins=True, hosts=added[:_MAX_NAMED_HOSTS])
 
 
 class Uploader:
@@ -123,21 +128,23 @@ class Uploader:
     requests for journals have taken, including those.
     """
 
-    def __init__(self, cluster: str, context: RunContext, journal: Journal, shared: SharedJournals | None) -> None:
+    def __init__(
+        self, cluster: str, context: RunContext, journal: Journal, initial_download: SharedJournals | None
+    ) -> None:
         self._cluster = cluster
         self._context = context
         self._journal = journal
-        self._initial_download = shared
+        self._initial_download = initial_download
         self._kube = context.kube.within(_REQUEST_SECONDS)
         self._clock = context.clock
-        self._cluster_journals = dict(shared.stored) if shared else {}
+        self._cluster_journals = dict(initial_download.stored) if initial_download else {}
         self._redacted_journal = _RedactedJournal()
         self._secret_version = ""
         self._sort_time = context.clock.now()
         self._upload_error: ScalerError | None = None
         self._last_attempt_at = -math.inf
         # The time spent on requests for journals, beginning with the initial download.
-        self.seconds = shared.seconds if shared else 0.0
+        self.seconds = initial_download.seconds if initial_download else 0.0
         self._has_api = not context.plan.creates_cluster
 
     @property
@@ -156,14 +163,14 @@ class Uploader:
         journal_has_events = bool(self._journal.recorded)
         if journal_has_events and not is_forbidden:
             began = self._clock.monotonic()
-            self._share(event)
+            self._upload_if_due(event)
             self.seconds += self._clock.monotonic() - began
         step_is_about_to_act = event.kind == "step-fact" and "intent" in event.data
         if step_is_about_to_act:
             # Check the Lease, which may have expired while the step waited.
             self._context.fence()
 
-    def _share(self, event: Event) -> None:
+    def _upload_if_due(self, event: Event) -> None:
         """Upload the journal at the start and the end of the run, and in between whenever that is due."""
         if event.kind == "run-started":
             self._start(event)
@@ -174,7 +181,8 @@ class Uploader:
             self._has_api = True
         elif self._is_due(event):
             uploaded = self._upload()
-            if not uploaded and event.kind in {"step-intent", "undo-intent"}:
+            step_or_undo_begins = event.kind in {"step-intent", "undo-intent"}
+            if step_or_undo_begins and not uploaded:
                 # The failed request took time, so check again that this run still holds the Lease.
                 self._context.fence()
 
@@ -184,7 +192,8 @@ class Uploader:
         is_urgent = event.kind in _URGENT_EVENT_KINDS
         if self._upload_error:
             api_may_be_down = self._context.plan.without_api
-            if api_may_be_down or not is_urgent:
+            retries_at_once = is_urgent and not api_may_be_down
+            if not retries_at_once:
                 return seconds_since_attempt >= scaled(_PAUSE_AFTER_FAILURE_SECONDS)
         is_large_rollback = event.kind == "undo-intent" and len(self._redacted_journal.content) > _LARGE_JOURNAL_BYTES
         if is_large_rollback:
@@ -196,7 +205,8 @@ class Uploader:
 
         ``needed`` marks the journal as one that must stay in the cluster. After a refusal by the API, nothing is sent.
         """
-        if not self._has_api or isinstance(self._upload_error, _REFUSALS):
+        was_refused_earlier = isinstance(self._upload_error, _REFUSALS)
+        if not self._has_api or was_refused_earlier:
             return False
         self._redacted_journal.update(self._journal.recorded)
 
@@ -222,16 +232,17 @@ class Uploader:
         # This run holds the Lease, so it must sort after all known runs, even if the clocks disagree.
         self._sort_time = start_event.at
         if known_sort_times:
-            self._sort_time = max(start_event.at, max(known_sort_times) + timedelta(microseconds=1))
+            just_after_latest_run = max(known_sort_times) + timedelta(microseconds=1)
+            self._sort_time = max(start_event.at, just_after_latest_run)
         uploaded = self._upload()
         if uploaded:
             with suppress(ScalerError):
-                self._upload_earlier(start_event, entries)
+                self._upload_earlier_journals(start_event, entries)
         entries[start_event.run] = IndexEntry(order=self._sort_time, unsent=not uploaded)
         with suppress(OSError):
             index.write(self._cluster, entries)
 
-    def _upload_earlier(self, start_event: Event, entries: dict[str, IndexEntry]) -> None:
+    def _upload_earlier_journals(self, start_event: Event, entries: dict[str, IndexEntry]) -> None:
         """Upload the journals of this machine's earlier runs that are missing or incomplete in the cluster.
 
         That covers the runs that are still needed, the runs linked to them, and recent runs whose upload failed.
@@ -265,7 +276,7 @@ class Uploader:
 
     def _end(self, end_event: Event) -> None:
         """Upload the journal with its ``end_event``, then delete the old journals that no run needs."""
-        needed_runs = self._still_needed(end_event)
+        needed_runs = self._find_needed_runs(end_event)
         if needed_runs is None:
             # Some runs may be unknown here, so this journal stays needed unless the run succeeded.
             succeeded = end_event.data.get("status") == "done"
@@ -277,7 +288,7 @@ class Uploader:
         with suppress(ScalerError):
             uploaded = self._upload(needed=is_needed, attempts=attempts)
             if uploaded and needed_runs is not None:
-                self._delete_old(needed_runs)
+                self._delete_old_journals(needed_runs)
             if not uploaded and not is_needed:
                 self._delete_outdated_upload(end_event.run)
 
@@ -288,7 +299,7 @@ class Uploader:
         if was_uploaded_before and update_was_refused:
             journals.delete(self._kube, run)
 
-    def _still_needed(self, end_event: Event) -> set[str] | None:
+    def _find_needed_runs(self, end_event: Event) -> set[str] | None:
         """Return the names of the runs whose journals must stay: unfinished runs, and the runs that they depend on.
 
         Returns None if this machine may not know all runs.
@@ -298,7 +309,8 @@ class Uploader:
         other_needed_journals = [
             journal for journal in self._cluster_journals.values() if journal.needed and journal.run != end_event.run
         ]
-        if not other_needed_journals and end_event.data.get("status") == "done":
+        this_run_succeeded = end_event.data.get("status") == "done"
+        if this_run_succeeded and not other_needed_journals:
             return set()
         try:
             # Check that this run still holds the Lease; otherwise an unknown run may have started.
@@ -312,18 +324,18 @@ class Uploader:
                 run.running = False
         return prune.needed(all_runs)
 
-    def _delete_old(self, needed_runs: set[str]) -> None:
+    def _delete_old_journals(self, needed_runs: set[str]) -> None:
         """Delete the cluster's journals that are no longer needed; recent ones are only marked as unneeded."""
         oldest_first = sorted(self._cluster_journals.values(), key=lambda journal: (journal.summary.order, journal.run))
-        old_count = len(oldest_first) - KEPT_JOURNAL_COUNT
+        excess_count = len(oldest_first) - KEPT_JOURNAL_COUNT
         for position, journal in enumerate(oldest_first):
-            was_needed = journal.needed
-            is_still_needed = was_needed and journal.run in needed_runs
+            is_marked_as_needed = journal.needed
+            is_still_needed = is_marked_as_needed and journal.run in needed_runs
             if is_still_needed:
                 continue
-            if position < old_count:
+            if position < excess_count:
                 journals.delete(self._kube, journal.run)
-            elif was_needed:
+            elif is_marked_as_needed:
                 journals.mark_unneeded(self._kube, journal.run)
 
 

@@ -54,7 +54,7 @@ class _Targets(NamedTuple):
 
     masters: Sequence[str]
     # The masters that an earlier run has not made a voting member or a backend.
-    new: Sequence[str]
+    not_yet_serving: Sequence[str]
     joining_as_nodes: Sequence[str]
     former_workers: Sequence[str]
     with_local_balancer: Sequence[str]
@@ -66,7 +66,7 @@ def _runbook(
 ) -> tuple[StepSpec, ...]:
     """Return the steps that add masters; with ``own_etcd``, each master also gets an etcd member.
 
-    ``targets.masters`` are all hosts to add; ``targets.new`` omits those that an earlier run has already promoted.
+    ``targets.masters`` are all hosts to add; ``targets.not_yet_serving`` omits those that an earlier run promoted.
     """
     # The installer decides whether a master joins as a node before its etcd member, or after its control plane.
     node_join_before_etcd = _node_steps(targets, build.early_node, rejoins, with_cni_step=with_cni_step)
@@ -76,18 +76,18 @@ def _runbook(
     steps: list[StepSpec] = []
 
     # 1. Install and test the hosts, while all of them can still be rolled back.
-    steps += together(targets.new, "etcd_steady")
+    steps += together(targets.not_yet_serving, "etcd_steady")
     if own_etcd and not postpones_snapshot:
-        steps += together(targets.new, "etcd_snapshot")
+        steps += together(targets.not_yet_serving, "etcd_snapshot")
     steps += _install_and_test_steps(targets)
-    # The node stays cordoned until its member votes.
+    # A new node stays cordoned until its etcd member votes, so part 3 uncordons it.
     steps += [spec for spec in node_join_before_etcd if not spec.has("uncordons-new-node")]
 
     # 2. Join etcd. Nothing is rolled back on a host after its promotion.
     if own_etcd:
         if postpones_snapshot:
-            steps += together(targets.new, "etcd_steady", "etcd_snapshot")
-        steps += member_by_member(targets.new, *JOIN_ETCD)
+            steps += together(targets.not_yet_serving, "etcd_steady", "etcd_snapshot")
+        steps += member_by_member(targets.not_yet_serving, *JOIN_ETCD)
 
     # 3. Put the masters into service.
     steps += together(targets.masters, *build.before_start)
@@ -95,7 +95,7 @@ def _runbook(
     steps += together(targets.masters, "control_plane_started", "balancers_updated")
     steps += node_join_after_control_plane
 
-    # 4. The other API servers restart last: after that, their controller managers allocate no pod CIDR for 30 s.
+    # 4. The other API servers restart last (etcd_lists_rolled), since no node gets a pod CIDR for the next 30 s.
     steps += together(targets.masters, "etcd_lists_rolled", "sets_equal")
     steps += together(targets.becoming_balancers, "balancers_added")
     steps += together(targets.masters, "inventory_written")
@@ -104,12 +104,12 @@ def _runbook(
 
 def _install_and_test_steps(targets: _Targets) -> list[StepSpec]:
     """Return the steps that install the masters' files, drain former workers, and test-start the API servers."""
-    steps = list(together(targets.new, "master_staged", "balancers_rehearsed"))
+    steps = list(together(targets.not_yet_serving, "master_staged", "balancers_rehearsed"))
     steps += together(targets.former_workers, "nodes_cordoned")
     for name in targets.former_workers:
         steps += together([name], "nodes_drained")
     steps += together(targets.with_local_balancer, "local_balancer_stopped")
-    steps += together(targets.new, "apiserver_rehearsed")
+    steps += together(targets.not_yet_serving, "apiserver_rehearsed")
     return steps
 
 
@@ -159,7 +159,10 @@ def master_state(host: Host, cluster: Cluster, voters: Collection[str], backends
 def has_worker_node(host: Host, cluster: Cluster, state: ClusterState) -> bool:
     """Return whether ``host`` has a Node that lacks the role of a master, and may run workloads."""
     node = state.node(host.name)
-    if node is None or node.is_master or any(host.name == master.name for master in cluster.masters):
+    if node is None or node.is_master:
+        return False
+    is_master_in_inventory = any(host.name == master.name for master in cluster.masters)
+    if is_master_in_inventory:
         return False
     # A Node that is still in its first join has run no workloads.
     is_joining = add_node.RUN_ANNOTATION in node.metadata.annotations
@@ -168,7 +171,7 @@ def has_worker_node(host: Host, cluster: Cluster, state: ClusterState) -> bool:
     return not is_in_first_join
 
 
-def plan(  # noqa: PLR0913 - all but four are named
+def plan(  # noqa: PLR0913 - most arguments are keyword-only
     cluster: Cluster,
     state: ClusterState,
     hosts: Sequence[Host],
@@ -189,17 +192,15 @@ def plan(  # noqa: PLR0913 - all but four are named
     installed. ``addresses`` are the IP addresses to which the name of the API endpoint resolves.
     """
     hosts_to_add = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
-    present = [host.name for host in hosts if host_states[host.name] is MasterState.PRESENT]
+    already_masters = [host.name for host in hosts if host_states[host.name] is MasterState.PRESENT]
     risks: list[str] = []
     if hosts_to_add:
         if cluster.own_etcd:
             risks += quorum_warnings([host.name for host in hosts_to_add], voters, allow_even=allow_even)
-        endpoint_warnings = single_point_warnings(cluster, addresses, hosts_to_add)
-        if not endpoint_warnings:
-            endpoint_warnings = _vip_warnings(cluster, hosts_to_add)
-        risks += endpoint_warnings
+        risks += _endpoint_warnings(cluster, addresses, hosts_to_add)
     targets = _find_targets(cluster, state, hosts_to_add, host_states, rejoins)
-    steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, with_cni_step=existing.needs_join_step)
+    cni_needs_step_at_join = existing.needs_join_step
+    steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, with_cni_step=cni_needs_step_at_join)
     reference_master = build.source
     reference_node = build.node_source
     untouched_hosts_text = build.untouched or _describe_untouched(cluster, targets)
@@ -208,7 +209,7 @@ def plan(  # noqa: PLR0913 - all but four are named
         cluster=cluster.name,
         hosts=tuple(hosts_to_add),
         steps=hooks.around(cluster, steps, "before-add"),
-        present=tuple(present),
+        present=tuple(already_masters),
         warnings=(*warnings, *risks),
         untouched=untouched_hosts_text,
         on_failure="undo",
@@ -249,7 +250,7 @@ def _find_targets(
     with_local_balancer = list(rejoins) if cluster.settings.loadbalancer == "local" else []
     return _Targets(
         masters=names,
-        new=[name for name in names if host_states[name] is MasterState.NEW],
+        not_yet_serving=[name for name in names if host_states[name] is MasterState.NEW],
         joining_as_nodes=joining_as_nodes,
         former_workers=former_workers,
         with_local_balancer=with_local_balancer,
@@ -265,9 +266,16 @@ def _describe_untouched(cluster: Cluster, targets: _Targets) -> str:
     return f"{workers}; the existing members of etcd are never restarted"
 
 
+def _endpoint_warnings(cluster: Cluster, endpoint_addresses: Collection[str], new_masters: Sequence[Host]) -> list[str]:
+    """Return a warning if the API endpoint is a single point of failure, or if a new master cannot hold its VIP."""
+    if warnings := single_point_warnings(cluster, endpoint_addresses, new_masters):
+        return warnings
+    return _vip_warnings(cluster, new_masters)
+
+
 def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
-    """Return a warning if the masters are the load balancers, and a new master will not be a load balancer."""
-    # With masters_are_loadbalancers, each new master becomes a load balancer in the same run.
+    """Return a warning if existing masters can hold the VIP, but one of the ``new`` masters cannot."""
+    # With the setting masters_are_loadbalancers, each new master becomes a load balancer in the same run.
     if not cluster.settings.vip or cluster.settings.masters_are_loadbalancers:
         return []
     balancers = [host.name for host in cluster.loadbalancers]
