@@ -93,15 +93,16 @@ def add_master(
     from scaler.app.inventories import read_managed
 
     with changing("add-master", flags) as command:
-        managed = read_managed(flags.cluster)
-        if managed is None:
+        cloud_cluster = read_managed(flags.cluster)
+        if cloud_cluster is None:
             _add_master_hosts(command, hosts, host_flags, drain_flags, allow_even=allow_even)
         else:
             from scaler.cloud import pools
 
+            lock_reason = f"add-master {' '.join(hosts)}"
             command.change_pools(
-                managed,
-                f"add-master {' '.join(hosts)}",
+                cloud_cluster,
+                lock_reason,
                 lambda session: pools.add_masters(session, hosts, allow_even=allow_even),
             )
 

@@ -199,7 +199,8 @@ class NewHostFlags:
         from scaler.model.names import canonical, is_address
 
         has_address = any(is_address(host) for host in hosts)
-        if not self.name and not has_address:
+        are_inventory_names = not self.name and not has_address
+        if are_inventory_names:
             if self.node_ip:
                 raise InputError(
                     "--node-ip goes with --name", hint="for a host of the inventory, set its node_ip there"

@@ -86,7 +86,7 @@ def _breakable_gaps(line: str, label_width: int) -> Iterator[re.Match[str]]:
 def out(*, soft_wrap: bool = True) -> Console:
     """Return the console for results, on standard output.
 
-    ``soft_wrap`` is rich's option to turn its own wrapping off; scaler then wraps lines, and keeps commands whole.
+    With ``soft_wrap``, scaler wraps long lines and keeps commands whole. Without it, the library rich wraps them.
     """
     return _console(soft_wrap=soft_wrap)
 

@@ -17,7 +17,7 @@ from typer.core import TyperGroup
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from typer._click import Context
+    from typer._click import Command, Context
 
 # The keys of results whose text can have a command for the user.
 _HINT_KEYS = frozenset(
@@ -29,17 +29,24 @@ _END_OF_WORD = r"(?![\w-])"
 _WORD = r"""(?:'[^'\n]*'|"[^"\n]*"|[^\s;(),.:'"]|[,.:](?=\S)|(?<= )\.)+"""
 
 # The commands that are running: one, or none. Threads print hints too, so this is no context variable.
-_command_contexts: list[Context] = []
+_running_command_contexts: list[Context] = []
 
 
 @contextmanager
 def complete_for(context: Context) -> Iterator[None]:
     """Record ``context`` as the running command during the block, so that hints can name its cluster."""
-    _command_contexts.append(context)
+    _running_command_contexts.append(context)
     try:
         yield
     finally:
-        _command_contexts.pop()
+        _running_command_contexts.pop()
+
+
+def _root_command() -> Command:
+    """Return the top-level command "scaler", which has all others as subcommands; a command must be running."""
+    running_context = _running_command_contexts[-1]
+    root_context = running_context.find_root()
+    return root_context.command
 
 
 def commands(text: str) -> Iterator[re.Match[str]]:
@@ -48,8 +55,8 @@ def commands(text: str) -> Iterator[re.Match[str]]:
     A command begins with "scaler" and a subcommand, with another known program, or with the variable for etcdctl.
     """
     beginnings = []
-    if _command_contexts:
-        root = _command_contexts[-1].find_root().command
+    if _running_command_contexts:
+        root = _root_command()
         subcommands = getattr(root, "commands", ())
         beginnings = [f"scaler {name}" for name in subcommands]
     beginnings += [*_OTHER_PROGRAMS, "ETCDCTL_API=3"]
@@ -105,7 +112,10 @@ def in_data(value: Any, *, key: str = "") -> Any:  # noqa: ANN401 - any JSON val
 
 def _given_options() -> dict[str, Any]:
     """Return the options and arguments of the running command, by name."""
-    return _command_contexts[-1].params if _command_contexts else {}
+    if not _running_command_contexts:
+        return {}
+    running_context = _running_command_contexts[-1]
+    return running_context.params
 
 
 def _given_cluster() -> str:
@@ -150,6 +160,7 @@ def _missing_cluster_options(words: list[str], cluster: str) -> list[str]:
     """Return the options that the command in ``words`` needs to name ``cluster``; none if it names one already."""
     options = {word.partition("=")[0] for word in words}
     if words[:2] == ["scaler", "adopt"]:
+        # adopt has no --cluster. Only with --refresh does it refer to a cluster that scaler knows already.
         needs_name = "--refresh" in options and "--name" not in options
         return _adopt_options(cluster) if needs_name else []
     # The first word can be sudo.
@@ -170,8 +181,9 @@ def _adopt_options(cluster: str) -> list[str]:
 
 def _accepts_cluster(words: list[str]) -> bool:
     """Return whether the command that ``words`` call has the option --cluster."""
-    command = _command_contexts[-1].find_root().command
-    after_scaler = words[words.index("scaler") + 1 :]
+    command = _root_command()
+    scaler_position = words.index("scaler")
+    after_scaler = words[scaler_position + 1 :]
     # Descend through groups, like "job", to the command.
     for word in after_scaler:
         if isinstance(command, TyperGroup) and word in command.commands:

@@ -31,7 +31,8 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
     failed = outcome.failed if outcome else {}
     partly_changed = outcome.left if outcome else {}
     seconds = outcome.seconds if outcome else {}
-    removed = [name for name in succeeded if plan.removes_all(name)]
+    # A plan that removes hosts removes all of its hosts, except the replacing ones in ``joins``.
+    removed = [name for name in succeeded if plan.removes_from and name not in plan.joins]
     not_removed = [name for name in succeeded if name not in removed]
     result = {
         "plan": plan.to_json(),
@@ -62,21 +63,22 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
     if not failed:
         return None
     succeeded = len(outcome.succeeded) if outcome else 0
-    skipped = len(outcome.waiting) if outcome else 0
-    total = succeeded + len(failed) + skipped
+    still_waiting = len(outcome.waiting) if outcome else 0
+    total = succeeded + len(failed) + still_waiting
     summary = f"{succeeded} of {total} hosts succeeded\n"
     reasons = _failure_reasons(failed, outcome)
     # Suggest "runs show" only if it has every failure: the journal of a run lacks the refused hosts.
     if outcome and not refused:
-        details = by_host(reasons, f"for each host: scaler runs show {outcome.run}")
+        closing_line = f"for each host: scaler runs show {outcome.run}"
+        reason_lines = by_host(reasons, closing_line)
     else:
-        details = by_host(reasons)
+        reason_lines = by_host(reasons)
     hint = "fix the cause, then run the same command again: it finishes what is missing"
     if outcome and outcome.left:
         # The run has left some hosts partly changed.
         hint += f"; {abandon_hint(outcome.run)}"
     error_class = PartialError if succeeded else StepError
-    return error_class(summary + details, hint=hint)
+    return error_class(summary + reason_lines, hint=hint)
 
 
 def _failure_reasons(failed: Mapping[str, str], outcome: Outcome | None) -> Iterator[tuple[str, str]]:

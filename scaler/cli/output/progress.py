@@ -51,6 +51,7 @@ class ProgressPrinter:
     def __init__(self, report: Report) -> None:
         self._report = report
         self._spinner: Status | None = None
+        # Assigned whenever a spinner starts.
         self._spinner_label: _Elapsed
         self._step_started_at: datetime | None = None
         self._summarizes_hosts = False
@@ -71,11 +72,12 @@ class ProgressPrinter:
         if event.kind == "run-started":
             self._summarizes_hosts = len(event.hosts) > FEW and not self._report.verbose
         elif event.kind == "step-intent":
+            # An "intent" event announces work that is about to start.
             self._step_started_at = event.at
             self._start_spinner(self._step_with_hosts(event))
         elif event.kind == "undo-intent":
             self._print_undo(event)
-        elif event.kind == "step-progress" and self._spinner is not None and not self._hosts_in_rollback:
+        elif event.kind == "step-progress" and self._spinner_shows_step():
             self._update_spinner(event)
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
@@ -171,6 +173,10 @@ class ProgressPrinter:
             self._spinner.start()
         else:
             self._report.err.print(f"… {text}")
+
+    def _spinner_shows_step(self) -> bool:
+        """Return whether a spinner is running for a step, and not for a rollback."""
+        return self._spinner is not None and not self._hosts_in_rollback
 
     def _stop_spinner(self) -> None:
         if self._spinner is not None:

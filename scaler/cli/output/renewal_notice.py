@@ -22,6 +22,7 @@ def earliest_expiry(cluster: Cluster, outcome: Outcome | None) -> datetime | Non
 
     Returns None if the run added no node, or if a job renews the certificates.
     """
+    # A run that adds nodes records the expiry of their certificates in its measures.
     if outcome is None or not outcome.succeeded or CERTIFICATES_END not in outcome.measures:
         return None
     if _has_renewal_job(cluster):
@@ -40,7 +41,7 @@ def _has_renewal_job(cluster: Cluster) -> bool:
     """Return whether a job of the cluster renews its certificates."""
     if not any(cluster.directory.glob("jobs.y*ml")):
         return False
-    # Only a cluster with jobs pays for loading them.
+    # Imported late, to save the import time for clusters without jobs.
     from scaler.jobs.certificates import are_renewed
 
     return are_renewed(cluster)

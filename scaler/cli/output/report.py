@@ -56,10 +56,10 @@ class Report:
         self.pipe_closed = False
         self.warnings: list[str] = []
         self.digest: PlanDigest | None = None
-        # The plan that --expect refused, or the plan that the user confirmed.
+        # The plan that --expect refused.
         self.unexpected_plan: AnyPlan | None = None
         self.confirmed_plan: AnyPlan | None = None
-        # What the change means for the installer that built the cluster; any result ends with it, even an error.
+        # Advice on updating the installer that built the cluster; it is printed after a result or an error.
         self.installer_update: Update | None = None
         # The ID of the commit that --commit made, or why it failed.
         self.commit_id = ""
@@ -123,8 +123,8 @@ class Report:
     def result(self, data: dict[str, Any], show: Callable[[], None], error: ScalerError | None = None) -> None:
         """Print the result: call ``show`` for text output, or print ``data`` as JSON.
 
-        An ``error`` ends the command with its exit code. A failure of --commit does so too, but is only a warning if
-        there is also an ``error``.
+        If there is an ``error``, or if --commit has failed, exit with the code of that failure. If both have happened,
+        ``error`` sets the exit code, and the failure of --commit becomes a warning.
         """
         if error and self.commit_error:
             self.warn(self.commit_error.with_hint)
@@ -151,7 +151,7 @@ class Report:
             self._print_ending()
             sys.stdout.flush()
         except (BrokenPipeError, SystemExit):
-            # rich ends the program when the pipe is closed.
+            # The reader has closed the pipe; the library rich reports that by raising SystemExit.
             self._discard_further_output()
         if error is not None:
             self._print_error(error)
@@ -232,7 +232,7 @@ def reporting(command: str, output: Output, *, verbose: bool = False, reports_co
     report = Report(command, output, verbose=verbose, reports_commit=reports_commit)
     try:
         _check_command_line(report)
-        # Pin each kubeconfig to the cluster that it names at its first read, until the command ends.
+        # A kubeconfig may be edited during the command; stay with the cluster that it named when it was first read.
         with pins.for_command():
             yield report
     except ScalerError as e:

@@ -34,7 +34,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     With ``verbose``, print every step in place of a summary, and do not shorten lists of hosts.
     """
     view = view_of(plan, verbose=verbose)
-    _show_present(view)
+    _show_hosts_already_in_wanted_state(view)
     if not plan.empty:
         _show_heading(view, cluster)
     _print(view.details())
@@ -47,16 +47,13 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     _print(phases.all_steps(plan, cluster) if verbose else phases.summary(view))
     _print(section("Preparation, which is not rolled back:", notes.preparations(view)))
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
-        edits = planned_edits(plan, plan.steps, cluster)
-        edit_lines = _edit_lines(view, edits)
-        edits_section = view.effects(edit_lines)
-        _print(edits_section)
+        _show_changes_on_existing_hosts(view, plan, cluster)
         _print(notes.file_sources(plan, cluster))
     _show_unchanged_and_later_changes(plan)
     _print(rollback.describe(view))
 
 
-def _show_present(view: ChangeView) -> None:
+def _show_hosts_already_in_wanted_state(view: ChangeView) -> None:
     """Print the requested hosts that are in the wanted state already; some of them still get steps, as a repair."""
     hosts_with_steps = {host.name for host in view.plan.hosts}
     already_in_wanted_state = view.plan.present
@@ -71,10 +68,12 @@ def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster) -> None:
     """Print the plan's title, its result and its hosts."""
     plan = view.plan
     title = f"Plan: {plan.change} on cluster {plan.cluster}"
-    if plan.resumes:
-        title += f", the rest of run {plan.resumes}"
-    if plan.rolls_back:
-        title += f", of run {plan.rolls_back}"
+    resumed_run_id = plan.resumes
+    if resumed_run_id:
+        title += f", the rest of run {resumed_run_id}"
+    rolled_back_run_id = plan.rolls_back
+    if rolled_back_run_id:
+        title += f", of run {rolled_back_run_id}"
     console = out()
     console.print(title, style="bold")
     if not isinstance(cluster, Cluster):
@@ -89,7 +88,8 @@ def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster) -> None:
 def _show_warnings(view: ChangeView) -> None:
     """Print the plan's warnings; without --verbose, similar warnings about many hosts are printed once."""
     warnings = [f"warning: {warning}" for warning in view.plan.warnings]
-    grouped_warnings = by_named_host(warnings, view.hosts_in_warnings())
+    host_names = view.hosts_in_warnings()
+    grouped_warnings = by_named_host(warnings, host_names)
     text = shown(grouped_warnings, verbose=view.verbose)
     _print(text.splitlines(), style="yellow")
 
@@ -97,9 +97,10 @@ def _show_warnings(view: ChangeView) -> None:
 def _show_unchanged_and_later_changes(plan: AnyPlan) -> None:
     """Print the things that the run leaves unchanged, and the changes that later runs of the command may make."""
     later_changes = plan.candidates if isinstance(plan, Plan) else {}
-    if plan.untouched:
+    description_of_unchanged = plan.untouched
+    if description_of_unchanged:
         label = "Not changed by this run" if later_changes else "Not changed"
-        _print([f"{label}: {plan.untouched}"])
+        _print([f"{label}: {description_of_unchanged}"])
     title = "This command may make these changes in further runs, without a prompt:"
     _print(section(title, candidates.describe(later_changes)))
 
@@ -137,6 +138,15 @@ def _undone_steps(prepared: PreparedRollback) -> list[StepSpec]:
     for host in prepared.rolled_back:
         undone.update(step for step in prepared.begun[host.name] if has_undo([step]))
     return [spec for spec in prepared.undone_plan.steps if spec.step in undone and not spec.has("restarts-api-servers")]
+
+
+def _show_changes_on_existing_hosts(view: ChangeView, plan: Plan, cluster: Cluster) -> None:
+    """Print the section about the changes on hosts that are in the cluster already."""
+    edits = planned_edits(plan, plan.steps, cluster)
+    edit_lines = _edit_lines(view, edits)
+    # The command's view adds the title of the section, and can add lines of its own.
+    section_lines = view.effects(edit_lines)
+    _print(section_lines)
 
 
 def _edit_lines(view: ChangeView, edits: Iterable[PlannedEdit]) -> list[str]:

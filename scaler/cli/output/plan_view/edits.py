@@ -38,9 +38,9 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
         for move in plan.endpoint_moves:
             yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
     yield from _balancer_edits(plan, cluster)
-    yield from _entry_edits(plan)
+    yield from _hosts_file_and_route_edits(plan)
     yield from _cni_edits(plan, cluster)
-    yield from _resets(plan, cluster)
+    yield from _reset_edits(plan, cluster)
     yield plan.hosts_of("powers-off"), "shut down"
     if plan.has_step("evicts-dns"):
         yield plan.dns_nodes, "evict CoreDNS pods one at a time, to spread them"
@@ -70,20 +70,26 @@ def _backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 
     The plan either sets a new list of backends, or disables each master while that master restarts.
     """
-    from scaler.drivers import lb
-
     balancers = _running_balancers(plan, cluster)
     staying_masters = set(_staying_masters(plan, cluster))
     disabled_masters = staying_masters.intersection(plan.hosts_of("disables-backend"))
     if plan.has_step("sets-backends") and not plan.only_adds_etcd:
-        config_paths = ", ".join(plan.balancer_files)
-        if not config_paths:
-            driver = lb.driver_for(cluster.settings.loadbalancer)
-            config_paths = driver.configuration
-        text = f"set the backends in {config_paths}, reload" if config_paths else "set the load balancer's backends"
-        yield balancers, text
+        yield balancers, _describe_new_backends(plan, cluster)
     elif plan.has_step("restarts-api-servers") or disabled_masters:
         yield balancers, "disable each master as a backend for its restart, then enable it"
+
+
+def _describe_new_backends(plan: Plan, cluster: Cluster) -> str:
+    """Return the text for setting the backends, with the load balancer's configuration files if they are known."""
+    from scaler.drivers import lb
+
+    config_paths = ", ".join(plan.balancer_files)
+    if not config_paths:
+        driver = lb.driver_for(cluster.settings.loadbalancer)
+        config_paths = driver.configuration
+    if config_paths:
+        return f"set the backends in {config_paths}, reload"
+    return "set the load balancer's backends"
 
 
 def _api_server_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
@@ -104,6 +110,7 @@ def _restart_reason(plan: Plan, cluster: Cluster) -> str:
     changes_etcd_members = changes_etcd_group or (masters_run_etcd and adds_or_removes_hosts)
     if not changes_etcd_members:
         return "if its --etcd-servers is wrong"
+    # There is one batch of hosts for each occurrence of the step in the plan.
     restarts = len(plan.batches("restarts-api-servers"))
     times = f" ({restarts} times)" if restarts > 1 else ""
     return f"with the new --etcd-servers{times}"
@@ -147,7 +154,7 @@ def _balancer_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     yield removed, f"stop {programs}, restore the previous files; its clients connect again"
 
 
-def _entry_edits(plan: Plan) -> Iterator[PlannedEdit]:
+def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
     """Yield (host names, description) for each change of /etc/hosts or of static routes.
 
     In an adopted cluster, hosts can have a line in /etc/hosts and a route for each node.
@@ -155,19 +162,19 @@ def _entry_edits(plan: Plan) -> Iterator[PlannedEdit]:
     entries = plan.entries
     if entries is None:
         return
-    hosts_with_name_lines = entries.names_on
+    hosts_with_etc_hosts_lines = entries.names_on
     hosts_with_routes = entries.routes_on
 
     added_nodes = plan.hosts_of("adds-entries")
     if added_nodes:
         added = host_list(added_nodes).summary
-        yield hosts_with_name_lines, f"add {added} to /etc/hosts"
+        yield hosts_with_etc_hosts_lines, f"add {added} to /etc/hosts"
         yield hosts_with_routes, f"add the route to the pods of {added}, also in {entries.file}"
 
     removed_nodes = plan.hosts_of("removes-entries")
     if removed_nodes:
         removed = host_list(removed_nodes).summary
-        yield hosts_with_name_lines, f"delete {removed} from /etc/hosts, except in lines written by hand"
+        yield hosts_with_etc_hosts_lines, f"delete {removed} from /etc/hosts, except in lines written by hand"
         yield hosts_with_routes, f"delete the route to the pods of {removed}, also in {entries.file}"
 
 
@@ -179,7 +186,7 @@ def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
         yield nodes, f"restart the pods of {cluster.settings.cni} with the new list of etcd members"
 
 
-def _resets(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
+def _reset_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield the resets of leaving hosts; hosts that are reset in the same way share an entry."""
     hosts_by_text: dict[str, list[str]] = {}
     for name in plan.hosts_of("resets"):

@@ -29,7 +29,8 @@ def risks(view: ChangeView) -> Iterator[str]:
     if options := _risky_options(plan):
         yield f"Options: {', '.join(options)}"
     yield from view.notes()
-    at_risk = [pod for pod in plan.pods if not pod.stays and _is_at_risk(pod)]
+    leaving_pods = [pod for pod in plan.pods if not pod.stays]
+    at_risk = [pod for pod in leaving_pods if _is_at_risk(pod)]
     if at_risk:
         yield "Pods that are lost, lose data, or may not start again:"
         for line in pods.as_lines(at_risk):

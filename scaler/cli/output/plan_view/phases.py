@@ -54,6 +54,7 @@ def summary(view: ChangeView) -> list[str]:
 
 
 def _numbered(title: str, lines: Iterable[str]) -> list[str]:
+    """Return ``title``, followed by ``lines`` numbered from 1."""
     numbered = [f"{number:3}. {line}" for number, line in enumerate(lines, 1)]
     return [title, *numbered]
 
@@ -61,8 +62,9 @@ def _numbered(title: str, lines: Iterable[str]) -> list[str]:
 def _phases_title(plan: AnyPlan) -> str:
     """Return the title of the phases, with the size of a batch if they are repeated for several batches."""
     batches = _batches(plan)
-    is_replacement = bool(plan.joins)
-    if len(batches) <= 1 or is_replacement:
+    # Only a plan that both adds and removes hosts fills ``joins``.
+    adds_and_removes_hosts = bool(plan.joins)
+    if len(batches) <= 1 or adds_and_removes_hosts:
         return "Phases:"
     largest = max(len(batch) for batch in batches)
     return f"Phases, for {format_count(largest, 'host')} at a time:"
@@ -107,16 +109,23 @@ def _phase_lines(view: ChangeView) -> Iterator[str]:
 def _hosts_by_phase(plan: AnyPlan) -> dict[_Phase, list[str]]:
     """Return the phases in order, with their hosts; a phase that is repeated for other hosts appears once."""
     hosts_by_phase: dict[_Phase, list[str]] = {}
-    follows_etcd_change = False
-    for phase, specs in _split_into_phases(plan):
-        # The wait for etcd after a change of its members is no phase of its own.
-        only_waits_for_etcd = follows_etcd_change and all(spec.has("guards-etcd") for spec in specs)
-        if phase.step_labels and not only_waits_for_etcd:
-            for spec in specs:
-                hosts_by_phase.setdefault(phase, []).extend(spec.hosts)
-        # The serial phases, such as "Join etcd", change one etcd member at a time.
-        follows_etcd_change = phase.name in SERIAL_PHASES
+    for phase, specs in _phases_to_print(plan):
+        phase_hosts = hosts_by_phase.setdefault(phase, [])
+        for spec in specs:
+            phase_hosts.extend(spec.hosts)
     return hosts_by_phase
+
+
+def _phases_to_print(plan: AnyPlan) -> Iterator[tuple[_Phase, list[StepSpec]]]:
+    """Yield the phases with their steps, except those without labels and the waits after a change of etcd's members."""
+    previous_phase_name = ""
+    for phase, specs in _split_into_phases(plan):
+        # The serial phases, such as "Join etcd", change one etcd member at a time.
+        follows_member_change = previous_phase_name in SERIAL_PHASES
+        is_wait_after_member_change = follows_member_change and all(spec.has("guards-etcd") for spec in specs)
+        if phase.step_labels and not is_wait_after_member_change:
+            yield phase, specs
+        previous_phase_name = phase.name
 
 
 def _split_into_phases(plan: AnyPlan) -> Iterator[tuple[_Phase, list[StepSpec]]]:
@@ -163,10 +172,13 @@ def _step_label(plan: AnyPlan, spec: StepSpec) -> str:
     """Return the label of a step in the plan's summary, such as "catch up"; empty if the step is left out."""
     label = plan.kind.words_for(spec.step)
     if spec.has("runs-hooks"):
+        if not spec.hooks:
+            return ""
         hook_names = ", ".join(spec.hooks)
-        return f"{label} ({hook_names})" if spec.hooks else ""
-    command_specific_labels = plan.kind.words
-    if spec.has("drains") and spec.step not in command_specific_labels:
+        return f"{label} ({hook_names})"
+    # A command can override the default label of a step; ``kind.words`` has those labels by step name.
+    has_default_label = spec.step not in plan.kind.words
+    if spec.has("drains") and has_default_label:
         return _drain_label(plan, spec)
     return "" if _has_no_effect(plan, spec) else label
 
@@ -188,6 +200,7 @@ def _has_no_effect(plan: AnyPlan, spec: StepSpec) -> bool:
         return True
     if not isinstance(plan, Plan):
         return False
+    # In an adopted cluster, a new node copies an existing node (the model), including its cordon.
     new_node_stays_cordoned = plan.from_model is not None and plan.from_model.cordoned
     if spec.has("uncordons-new-node") and new_node_stays_cordoned:
         return True

@@ -25,7 +25,7 @@ def describe(view: ChangeView, cluster: Cluster | CloudCluster, arrow: str) -> I
     plan = view.plan
     if isinstance(plan, PoolPlan):
         return _pool_counts(plan, arrow)
-    if not (isinstance(plan, Plan) and isinstance(cluster, Cluster)):
+    if not isinstance(plan, Plan) or not isinstance(cluster, Cluster):
         return ()
     command_specific_parts = view.result(cluster, arrow)
     if command_specific_parts is not None:
@@ -41,6 +41,7 @@ def _host_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
     if plan.creates_cluster:
         yield f"masters 0 {arrow} 1, etcd members 0 {arrow} 1"
     elif plan.sizing:
+        # The user asked for a number of workers.
         yield _requested_worker_count(plan, plan.sizing, arrow)
     elif plan.kind.group == "loadbalancers":
         yield _balancer_count(plan, cluster, arrow)
@@ -71,9 +72,11 @@ def _group_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
     non_master_workers = cluster.working()
     hosts_by_group = {"workers": non_master_workers, "masters": cluster.masters, "etcd": cluster.etcd}
     for group in _changed_groups(plan, cluster):
-        # The inventory may already list a joining host, or no longer list a leaving one.
-        before = {host.name for host in hosts_by_group[group]} - joining
+        in_inventory = {host.name for host in hosts_by_group[group]}
+        # The inventory may already list a joining host.
+        before = in_inventory - joining
         if group == plan.removes_from:
+            # The inventory may no longer list a leaving host.
             before |= leaving
         after = (before - leaving) | joining
         label = "etcd members" if group == "etcd" else group
@@ -107,6 +110,7 @@ def _changes_balancer_hosts(plan: Plan, cluster: Cluster) -> bool:
     """Return whether a master that joins or leaves is a load balancer too."""
     if plan.has_step("adds-balancer"):
         return True
+    # While no API server answers, a plan changes only the members of etcd.
     changes_only_etcd = plan.without_api
     if plan.removes_from != "masters" or changes_only_etcd:
         return False
@@ -174,11 +178,20 @@ def _default_remarks(plan: AnyPlan, sizing: Sizing | None) -> Mapping[str, str]:
 
     In a replacement, the remark is "joins" or "leaves". If scaler chose the hosts, it is the reason for the choice.
     """
-    is_replacement = bool(plan.joins)
-    if is_replacement:
-        directions: dict[str, str] = {}
-        for host in plan.hosts:
-            is_leaving = plan.removes_all(host.name)
-            directions[host.name] = "leaves" if is_leaving else "joins"
-        return directions
-    return sizing.chosen if sizing else {}
+    # Only a plan that both adds and removes hosts fills ``joins``.
+    replacing_hosts = plan.joins
+    if replacing_hosts:
+        return _joins_or_leaves_by_host(plan)
+    reason_by_chosen_host: Mapping[str, str] = sizing.chosen if sizing else {}
+    return reason_by_chosen_host
+
+
+def _joins_or_leaves_by_host(plan: AnyPlan) -> dict[str, str]:
+    """Return the word "joins" or "leaves" for each host of a replacement, by host name."""
+    removes_hosts = bool(plan.removes_from)
+    joining_names = plan.joins
+    directions: dict[str, str] = {}
+    for host in plan.hosts:
+        is_leaving = removes_hosts and host.name not in joining_names
+        directions[host.name] = "leaves" if is_leaving else "joins"
+    return directions

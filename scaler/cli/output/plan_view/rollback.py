@@ -32,41 +32,47 @@ def describe(view: ChangeView) -> Iterator[str]:
 
 
 def _lines_by_direction(plan: AnyPlan) -> Iterator[str]:
-    """Yield a line "Rollback" for the joining hosts, and one for the leaving hosts, as far as the plan has them."""
-
-    def is_leaving(name: str) -> bool:
-        return plan.removes_all(name)
-
-    is_replacement = bool(plan.joins)
+    """Yield a line "Rollback" for the joining hosts, and one for the leaving hosts, if the plan has such hosts."""
+    # Only a plan that both adds and removes hosts fills ``joins``.
+    has_both_directions = bool(plan.joins)
     all_names = [host.name for host in plan.hosts]
-    for leaving, group in groupby(all_names, is_leaving):
+    leaving_names = _leaving_names(plan)
+    for are_leaving, group in groupby(all_names, key=lambda name: name in leaving_names):
         names = list(group)
         label = "Rollback"
-        if is_replacement:
+        if has_both_directions:
             label += f" of {host_list(names).summary}"
-        description = _describe_for_hosts(plan, set(names), leaving=leaving)
+        description = _describe_for_hosts(plan, set(names), are_leaving=are_leaving)
         yield f"{label}: {description}"
 
 
-def _describe_for_hosts(plan: AnyPlan, names: set[str], *, leaving: bool) -> str:
+def _leaving_names(plan: AnyPlan) -> set[str]:
+    """Return the names of the hosts that the plan removes."""
+    if not plan.removes_from:
+        return set()
+    joining_names = plan.joins
+    return {host.name for host in plan.hosts if host.name not in joining_names}
+
+
+def _describe_for_hosts(plan: AnyPlan, names: set[str], *, are_leaving: bool) -> str:
     """Return how, and until which step, the hosts ``names`` are rolled back; all of them join, or all leave."""
-    steps_before_commit, point_of_no_return = _steps_until_commit(plan, names, leaving=leaving)
+    steps_before_commit, point_of_no_return = _steps_until_commit(plan, names, are_leaving=are_leaving)
     is_automatic = plan.on_failure != "stop"
     supports_manual_rollback = plan.kind.rollback_by is not None
     can_roll_back = is_automatic or supports_manual_rollback
     if not has_undo(steps_before_commit) or not can_roll_back:
         return NO_ROLLBACK
-    already_vote_in_etcd = not leaving and _were_promoted(plan, names)
-    if already_vote_in_etcd:
+    are_voting_members_already = not are_leaving and _were_promoted(plan, names)
+    if are_voting_members_already:
         return NO_ROLLBACK
     text = "automatic after a failure" if is_automatic else "not automatic, use runs rollback"
     if point_of_no_return:
-        moment = "has begun" if leaving else "is done"
+        moment = "has begun" if are_leaving else "is done"
         text += f'; none once "{point_of_no_return}" {moment}'
     return text
 
 
-def _steps_until_commit(plan: AnyPlan, names: set[str], *, leaving: bool) -> tuple[list[str], str]:
+def _steps_until_commit(plan: AnyPlan, names: set[str], *, are_leaving: bool) -> tuple[list[str], str]:
     """Return the steps that a rollback can undo on the hosts ``names``, and the title of the point of no return.
 
     The point of no return is the first step that commits the change. If no step commits, the title is empty.
@@ -78,7 +84,7 @@ def _steps_until_commit(plan: AnyPlan, names: set[str], *, leaving: bool) -> tup
         step = steps.find(spec.step)
         if step.commits:
             # A joining host can still be rolled back while this step is unfinished; a leaving host cannot.
-            if not leaving:
+            if not are_leaving:
                 undoable.append(spec.step)
             return undoable, step.title
         undoable.append(spec.step)
