@@ -21,12 +21,14 @@ def place_of(name: str) -> Path:
     try:
         return places.find(name, [_labs_directory() / name / "inventory"])
     except InputError as e:
-        # Suggest a new inventory only if none was found. If one exists but cannot be read, the error has no hint.
-        hint = f"{e.hint}; or create it: scaler inventory new {shlex.quote(name)}" if e.hint else ""
+        # The error has a hint only if no inventory was found, and none if an inventory cannot be read.
+        is_missing = bool(e.hint)
+        hint = f"{e.hint}; or create it: scaler inventory new {shlex.quote(name)}" if is_missing else ""
         raise InputError(e.message, hint=hint) from e
 
 
 def _labs_directory() -> Path:
+    """Return the directory that holds the local test clusters (labs)."""
     return Path(os.environ.get("SCALER_LAB_DIR") or "/var/lib/scaler-lab")
 
 
@@ -56,7 +58,7 @@ def directory_of(name: str) -> Path:
 
 
 def read_managed(name: str) -> CloudCluster | None:
-    """Return the inventory of cluster ``name`` if it is a managed one, else None; this is fast for any name."""
+    """Return the inventory of cluster ``name`` if it is a managed one, else None."""
     try:
         place = place_of(name)
     except InputError:

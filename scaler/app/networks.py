@@ -89,6 +89,7 @@ def inspect(
         driver = cni.driver_for(settings.cni)
         cni_clients = clients(session)
         configured_network = read_pod_network(session, lost)
+        # The driver adds the details that only preflight needs.
         pod_network = driver.examine(cni_clients, configured_network)
         proxy = proxy_task.result()
     mode_is_known = bool(proxy.mode or settings.kube_proxy_mode)
@@ -96,8 +97,8 @@ def inspect(
         proxy = proxy.model_copy(update={"mode": "none"})
     if survey.answering_nodes:
         return _with_profile_and_features(NetworkSnapshot(pod_network, proxy), survey.answering_nodes)
-    survey_failed = bool(proxy.why)
-    unknown_features = _unset_features(settings) if survey_failed else ()
+    survey_error = proxy.why
+    unknown_features = _unset_features(settings) if survey_error else ()
     return NetworkSnapshot(pod_network, proxy, unknown_features=unknown_features)
 
 
@@ -107,7 +108,7 @@ def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) 
     If the hosts do not report both, Ready nodes are read instead.
     """
     survey = _NodeSurvey(session)
-    proxy = survey.query(hosts)
+    proxy = survey.query_proxy(hosts)
     if proxy and survey.answering_nodes:
         return _with_profile_and_features(NetworkSnapshot(read_pod_network(session), proxy), survey.answering_nodes)
     return inspect(session, state)
@@ -116,7 +117,7 @@ def inspect_hosts(session: Session, state: ClusterState, hosts: Sequence[Host]) 
 def inspect_workers(session: Session) -> NetworkSnapshot:
     """Read the kube-proxy mode, the profile and the features from the first workers, without the API."""
     survey = _NodeSurvey(session)
-    proxy = survey.query(session.cluster.working()) or ExistingProxy()
+    proxy = survey.query_proxy(session.cluster.working()) or ExistingProxy()
     if survey.answering_nodes:
         return _with_profile_and_features(NetworkSnapshot(proxy=proxy), survey.answering_nodes)
     return NetworkSnapshot(proxy=proxy, profile=profiles.CIS, features=tuple(node_features.FILES))
@@ -146,7 +147,7 @@ def read_pod_network(session: Session, lost: Sequence[Host] = ()) -> Network:
 
 
 def clients(session: Session, other_members: Sequence[Host] = ()) -> CniClients:
-    """Return the clients for the network's driver."""
+    """Return the clients for the CNI driver; ``other_members`` are etcd members that ``session.cluster`` omits."""
     return CniClients(session.cluster, session.kube, session.ssh, session.etcd, other_members)
 
 
@@ -169,7 +170,7 @@ class _NodeSurvey:
         self._session = session
         self.answering_nodes: list[running.Running] = []
         # Why a host reported no mode, by its name.
-        self._problems: dict[str, str] = {}
+        self._why_no_mode: dict[str, str] = {}
         self._hosts_without_proxy: list[str] = []
 
     def read_proxy(self, state: ClusterState, excluded: Collection[str]) -> ExistingProxy:
@@ -180,10 +181,10 @@ class _NodeSurvey:
         cluster = self._session.cluster
         ready = {node.name for node in state.nodes if node.ready and node.name not in excluded}
         for group in (cluster.masters, cluster.workers):
-            proxy = self.query([host for host in group if host.name in ready])
+            proxy = self.query_proxy([host for host in group if host.name in ready])
             if proxy:
                 return proxy
-        reasons = list(self._problems.values())
+        reasons = list(self._why_no_mode.values())
         if self._hosts_without_proxy:
             names = ", ".join(self._hosts_without_proxy)
             if not reasons:
@@ -191,7 +192,7 @@ class _NodeSurvey:
             reasons.append(f"{names}: no kube-proxy runs there")
         return ExistingProxy(why="; ".join(reasons) or "no node of the inventory is Ready")
 
-    def query(self, hosts: Sequence[Host]) -> ExistingProxy | None:
+    def query_proxy(self, hosts: Sequence[Host]) -> ExistingProxy | None:
         """Query the first few ``hosts`` in parallel; return the first kube-proxy mode that one reports in time.
 
         Also records the state of each node in ``self.answering_nodes``, and why a host reported no mode.
@@ -199,7 +200,7 @@ class _NodeSurvey:
         hosts = hosts[:_AT_ONCE]
         # A host counts as silent until it has answered.
         for host in hosts:
-            self._problems[host.name] = f"{host.name}: no answer in {limit_text(SECONDS)}"
+            self._why_no_mode[host.name] = f"{host.name}: no answer in {limit_text(SECONDS)}"
         with Threads(_AT_ONCE, wait_on_exit=False) as pool, suppress(TimeoutError):
             name_by_task = {pool.submit(self._read_host_state, host): host.name for host in hosts}
             for task in as_completed(name_by_task, timeout=scaled(SECONDS)):
@@ -207,7 +208,7 @@ class _NodeSurvey:
                 try:
                     host_state = task.result()
                 except ScalerError as e:
-                    self._problems[name] = e.message
+                    self._why_no_mode[name] = e.message
                     continue
                 if "kubelet" in host_state.components:
                     self.answering_nodes.append(host_state)
@@ -223,12 +224,12 @@ class _NodeSurvey:
     def _record_missing_mode(self, name: str, host_state: running.Running) -> None:
         """Record why host ``name`` answered without a mode; it is no problem if the host has no kube-proxy."""
         if host_state.proxy_fails:
-            self._problems[name] = f"{name}: kube-proxy.service fails"
+            self._why_no_mode[name] = f"{name}: kube-proxy.service fails"
         elif "kube-proxy" in host_state.components:
-            self._problems[name] = f"{name}: kube-proxy does not report its mode"
+            self._why_no_mode[name] = f"{name}: kube-proxy does not report its mode"
         else:
             # Drop the "no answer" entry that every queried host starts with.
-            del self._problems[name]
+            del self._why_no_mode[name]
             self._hosts_without_proxy.append(name)
 
 

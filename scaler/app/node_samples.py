@@ -39,37 +39,39 @@ def choose(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], becomes
         return {host.name: masters[:PER_HOST] for host in hosts}
     workers_without_masters = cluster.working()
     workers = [worker for worker in workers_without_masters if worker.name in ready]
-    chosen = {}
+    nodes_by_new_host = {}
     for host in hosts:
         same_pool = [worker for worker in workers if worker.pool == host.pool]
         most_similar = same_pool or workers or masters
-        chosen[host.name] = most_similar[:PER_HOST]
-    return chosen
+        nodes_by_new_host[host.name] = most_similar[:PER_HOST]
+    return nodes_by_new_host
 
 
 class NodeSamples:
-    """Reads the ``chosen`` nodes of all new hosts in ``pool``, each once."""
+    """Read the running nodes to compare the new hosts with, each once, in the threads of ``pool``."""
 
-    def __init__(self, pool: Threads, ssh: Ssh, chosen: Mapping[str, list[Host]], resolv_confs: list[str]) -> None:
-        """Start to read the nodes that were ``chosen`` for each new host; a shared node is read once."""
-        self._chosen = chosen
-        self._reads: dict[str, Future[NodeSetup | ScalerError]] = {}
-        for nodes in chosen.values():
+    def __init__(
+        self, pool: Threads, ssh: Ssh, nodes_by_new_host: Mapping[str, list[Host]], resolv_confs: list[str]
+    ) -> None:
+        """Start to read the nodes to compare each new host with; a shared node is read once."""
+        self._nodes_by_new_host = nodes_by_new_host
+        self._task_by_node: dict[str, Future[NodeSetup | ScalerError]] = {}
+        for nodes in nodes_by_new_host.values():
             for node in nodes:
-                if node.name not in self._reads:
-                    self._reads[node.name] = pool.submit(_read, ssh, node, resolv_confs)
+                if node.name not in self._task_by_node:
+                    self._task_by_node[node.name] = pool.submit(_read, ssh, node, resolv_confs)
 
     def wait(self) -> None:
         """Wait until the first node has answered, then briefly for the others; both waits have a timeout."""
-        wait(self._reads.values(), scaled(_FIRST_SECONDS), FIRST_COMPLETED)
-        wait(self._reads.values(), scaled(_OTHERS_SECONDS))
+        wait(self._task_by_node.values(), timeout=scaled(_FIRST_SECONDS), return_when=FIRST_COMPLETED)
+        wait(self._task_by_node.values(), timeout=scaled(_OTHERS_SECONDS))
 
     def setups_for(self, host: Host) -> tuple[dict[str, NodeSetup], list[Finding]]:
         """Return the setups of the nodes to compare ``host`` with, by name; and a warning if none could be read."""
         setups = {}
         errors = []
-        for node in self._chosen[host.name]:
-            task = self._reads[node.name]
+        for node in self._nodes_by_new_host[host.name]:
+            task = self._task_by_node[node.name]
             if not task.done() or task.cancelled():
                 errors.append(f"{node.name} did not answer in time")
                 continue
@@ -78,7 +80,8 @@ class NodeSamples:
                 setups[node.name] = result
             else:
                 errors.append(result.message)
-        if setups or not errors:
+        all_reads_failed = bool(errors) and not setups
+        if not all_reads_failed:
             return setups, []
         message = f"its runtime and mount helpers are not compared with a running node: {'; '.join(errors)}"
         return {}, [Finding(check="running_nodes", host=host.name, message=message, warning=True)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 
@@ -24,7 +24,7 @@ from scaler.plan.recipes import prepare_hosts
 from scaler.preflight import NEXT_STEP, Finding, NewHost, probe, resolv_conf, routes
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
@@ -75,19 +75,15 @@ def inspect(  # noqa: PLR0913 - all but three are named
         request = probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
         return probe.read(session.ssh, host, request)
 
-    # Read the new hosts, and meanwhile a few running nodes to compare them with.
-    sample_nodes = node_samples.choose(session.cluster, state, hosts, becomes)
-    resolv_confs = resolv_conf.files_to_read(session.cluster, hosts, model)
-    with Threads(node_samples.PER_HOST * len(hosts), wait_on_exit=False) as pool:
-        samples = node_samples.NodeSamples(pool, session.ssh, sample_nodes, resolv_confs)
+    with _sampling_running_nodes(session, state, hosts, becomes, model) as samples:
         results = on_each(hosts, probe_host)
         network_snapshot = read_network()
-        samples.wait()
     probed, findings = _split_results(hosts, results)
     probed_hosts = [host for host in hosts if host.name in probed]
     routes_of_running_nodes = _site_routes(session, state, probed)
     fenced_addresses = fenced.read(session.cluster)
-    ca_digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
+    ca_to_install = _ca_to_install(session, ca, becomes, model)
+    ca_digest = hashlib.sha256(ca_to_install).hexdigest()
 
     # Check each host that could be read.
     for host in probed_hosts:
@@ -111,12 +107,39 @@ def inspect(  # noqa: PLR0913 - all but three are named
             running=running_nodes,
             features=network_snapshot.features,
         )
-        host_findings = preflight.examine(new_host, prepare=session.may_prepare)
-        _record_in_session(session, new_host, host_findings, probe_host)
-        if host.address in fenced_addresses:
-            # The masters drop connections from a fenced address until the plan's step lifts the fence.
-            host_findings = [finding for finding in host_findings if finding.check != "reach"]
-        findings += host_findings + sample_warnings
+        findings += _check_and_record(session, new_host, probe_host, is_fenced=host.address in fenced_addresses)
+        findings += sample_warnings
+    return findings
+
+
+@contextmanager
+def _sampling_running_nodes(
+    session: Session, state: ClusterState, new_hosts: Sequence[Host], becomes: Group, model: WorkerModel | None
+) -> Iterator[node_samples.NodeSamples]:
+    """While the block runs, read a few running nodes to compare ``new_hosts`` with; then wait for their answers."""
+    nodes_by_new_host = node_samples.choose(session.cluster, state, new_hosts, becomes)
+    resolv_confs = resolv_conf.files_to_read(session.cluster, new_hosts, model)
+    with Threads(node_samples.PER_HOST * len(new_hosts), wait_on_exit=False) as pool:
+        samples = node_samples.NodeSamples(pool, session.ssh, nodes_by_new_host, resolv_confs)
+        yield samples
+        samples.wait()
+
+
+def _check_and_record(
+    session: Session, new_host: NewHost, probe_host: Callable[[Host], probe.Probed], *, is_fenced: bool
+) -> list[Finding]:
+    """Run all checks on ``new_host``, record the results in the session, and return the findings.
+
+    ``is_fenced`` means that the masters drop the host's connections since an earlier restore.
+    """
+    findings = preflight.examine(new_host, prepare=session.may_prepare)
+    session.machine_ids[new_host.host.name] = new_host.facts.machine_id
+    if _may_have_node_installed(new_host):
+        session.installed.add(new_host.host.name)
+    _schedule_rechecks(session, new_host, findings, probe_host)
+    if is_fenced:
+        # The host cannot reach the masters yet, but a step of the plan will lift the fence.
+        return [finding for finding in findings if finding.check != "reach"]
     return findings
 
 
@@ -135,31 +158,33 @@ def _split_results(
     return probed, findings
 
 
-def _record_in_session(
-    session: Session, subject: NewHost, findings: Sequence[Finding], probe_host: Callable[[Host], probe.Probed]
-) -> None:
-    """Record the host's machine ID, whether it has a node installed, and the checks to repeat after its preparation."""
-    name = subject.host.name
-    facts = subject.facts
-    session.machine_ids[name] = facts.machine_id
+def _may_have_node_installed(new_host: NewHost) -> bool:
+    """Return whether the host has files of a node that may belong to this cluster."""
+    installed_by_scaler = new_host.ours
+    if installed_by_scaler:
+        return True
     # On an adopted cluster, a node's files without scaler's receipt may be from the cluster's installer.
-    has_foreign_node_files = bool(facts.leftovers) and not facts.receipt
-    installed_by_scaler = subject.ours
-    if installed_by_scaler or (session.cluster.settings.adopted and has_foreign_node_files):
-        session.installed.add(name)
+    has_node_files = bool(new_host.facts.leftovers)
+    return new_host.cluster.settings.adopted and has_node_files and not new_host.facts.receipt
+
+
+def _schedule_rechecks(
+    session: Session, new_host: NewHost, findings: Sequence[Finding], probe_host: Callable[[Host], probe.Probed]
+) -> None:
+    """If scaler will prepare the host to fix some ``findings``, record the checks to repeat afterwards."""
     checks_to_repeat = {finding.check for finding in findings if finding.preparation}
     if checks_to_repeat:
         # An installed package may be the runtime, whose version is known only afterwards.
         checks_to_repeat |= {"reboot", "runtime"}
-        session.rechecks[name] = partial(_repeat_checks, subject, checks_to_repeat, probe_host)
+        session.rechecks[new_host.host.name] = partial(_repeat_checks, new_host, checks_to_repeat, probe_host)
 
 
 def _repeat_checks(
-    subject: NewHost, checks: Collection[str], probe_host: Callable[[Host], probe.Probed]
+    new_host: NewHost, checks: Collection[str], probe_host: Callable[[Host], probe.Probed]
 ) -> list[Finding]:
-    """Probe the host of ``subject`` again, and return the findings of ``checks``."""
-    facts, clock = probe_host(subject.host)
-    findings = preflight.examine(subject._replace(facts=facts, clock=clock), prepare=True)
+    """Probe the host of ``new_host`` again, and return the findings of ``checks``."""
+    facts, clock = probe_host(new_host.host)
+    findings = preflight.examine(new_host._replace(facts=facts, clock=clock), prepare=True)
     return [finding for finding in findings if finding.check in checks]
 
 
@@ -170,12 +195,12 @@ def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, pro
     """
     cluster = session.cluster
     ready = {node.name for node in state.nodes if node.ready}
-    new_hosts = [name for name in probed if name not in ready]
+    new_names = [name for name in probed if name not in ready]
 
     def overlaps_cluster_networks(name: str) -> bool:
         return any(routes.overlapping(probed[name].facts.routes, cluster.settings))
 
-    if not any(overlaps_cluster_networks(name) for name in new_hosts):
+    if not any(overlaps_cluster_networks(name) for name in new_names):
         return {}
     masters = [host for host in cluster.masters if host.name in ready]
     workers = [host for host in cluster.workers if host.name in ready]
@@ -197,15 +222,14 @@ def _read_site_routes(session: Session, state: ClusterState, sample: Sequence[Ho
     return node_by_route
 
 
-def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerModel | None) -> bytes:
-    """Return the content of the ca.crt that new hosts get.
-
-    ``ca`` is the CA certificate in the admin's kubeconfig, or empty if there is no cluster yet.
-    It is returned unchanged if it is empty, or if the hosts are built from a worker ``model``.
-    """
+def _ca_to_install(session: Session, kubeconfig_ca: bytes, becomes: Group, model: WorkerModel | None) -> bytes:
+    """Return the content of the ca.crt that new hosts get; empty if there is no cluster yet."""
     settings = session.cluster.settings
-    if model or not ca:
-        return ca
+    cluster_exists = bool(kubeconfig_ca)
+    if not cluster_exists:
+        return b""
+    if model:
+        return kubeconfig_ca
     if becomes == "workers":
         return node_ca(settings, master=False)
     return session.installer.masters.ca_file(settings)
@@ -229,16 +253,16 @@ def _glibc_of_runtime(session: Session, host: Host, becomes: Group) -> dict[str,
         files = worker_binaries(settings.for_host(host))
     else:
         files = tuple(session.installer.masters.store_binaries(settings, [host], becomes))
-    needed: dict[str, str] = {}
+    glibc_by_component: dict[str, str] = {}
     for binary in files:
         if binary.component in {"containerd", "containerd-static", "runc"}:
             # A file that is missing is reported when the store is verified.
             with suppress(ScalerError):
                 version = glibc_needed(str(session.store.path(binary)))
                 # A component can have several files; the highest version counts.
-                highest_so_far = needed.get(binary.component, "")
-                needed[binary.component] = max(highest_so_far, version, key=versions.parts)
-    return needed
+                highest_so_far = glibc_by_component.get(binary.component, "")
+                glibc_by_component[binary.component] = max(highest_so_far, version, key=versions.parts)
+    return glibc_by_component
 
 
 def must_pass(findings: Sequence[Finding]) -> list[str]:
@@ -265,6 +289,6 @@ def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], 
     plan = with_fence(session, plan)
     if not session.may_prepare:
         return plan
-    missing_balancer_programs = host_checks.missing_balancers(session.ssh, session.cluster, plan)
-    preparations = preflight.preparations([*findings, *missing_balancer_programs])
+    missing_program_findings = host_checks.missing_balancers(session.ssh, session.cluster, plan)
+    preparations = preflight.preparations([*findings, *missing_program_findings])
     return prepare_hosts.add_step(plan, preparations, to_boot)

@@ -56,6 +56,7 @@ class RejoinFinder:
         for host in hosts:
             node = self.state.node(host.name)
             installation_or_error = results[host.name]
+            # A Node has this annotation only while it joins again.
             rejoin_is_unfinished = node is not None and BEFORE_ANNOTATION in node.metadata.annotations
             must_rejoin = node is None or host.name in without_role or rejoin_is_unfinished
             try:

@@ -63,7 +63,7 @@ class Session(Runner):
     clock: SystemClock
     scratch: Path
     stable_at: float = float("-inf")
-    # The hosts that were checked for a plan.
+    # The names of the hosts that were checked for an earlier plan, or that are down or have yet to boot.
     checked: set[str] = field(default_factory=set)
     # The machine ID of each host that preflight has probed.
     machine_ids: dict[str, str] = field(default_factory=dict)
@@ -124,6 +124,7 @@ class Session(Runner):
 
     def require_local_files(self) -> None:
         """Raise an error that names the first missing file on this machine; no host is contacted."""
+        # The kubeconfig is read only to raise its error early.
         kubeconfig.read(self.cluster.settings.admin_kubeconfig)
         self.require_known_hosts()
 
@@ -177,10 +178,14 @@ class Session(Runner):
         return {learner.id for learner in learners if peer_urls.intersection(learner.peer_urls)}
 
     def context(self, plan: AnyPlan, run: str = "") -> StepContext:
-        """Return the context for the steps of ``plan``; without the name of a ``run``, only for reading."""
+        """Return the context for the steps of ``plan``.
+
+        ``run`` is the name of the run. Planning omits it, and uses the context only to read the cluster.
+        """
         if not isinstance(plan, Plan):
             raise InputError(f"{plan.change} is a change of a managed cluster")
-        self.routes.add([*self.cluster.hosts().values(), *plan.hosts])
+        hosts_to_reach = [*self.cluster.hosts().values(), *plan.hosts]
+        self.routes.add(hosts_to_reach)
         etcd = self.etcd
         if plan.dead:
             etcd = etcd.without(host for host in plan.hosts if host.name in plan.dead)
@@ -222,7 +227,7 @@ class Session(Runner):
         return {name: error.message for name, error in self.balancers_down.items()}
 
     def with_skipped_balancers(self, plan: Plan, warnings: Sequence[str] = ()) -> Plan:
-        """Return ``plan`` with the load balancers that are down, and with further ``warnings``."""
+        """Return a copy of ``plan`` that skips the load balancers that are down, and has further ``warnings``."""
         return plan.model_copy(update={"warnings": (*plan.warnings, *warnings), "skipped": self.skipped_balancers})
 
     def with_checked_balancers(self, plan: Plan) -> Plan:
@@ -233,7 +238,8 @@ class Session(Runner):
         if not balancer_checks.uses_balancers(plan):
             return plan
         context = self.context(plan)
-        warnings = [] if plan.without_api else list(balancer_checks.inspect(context))
+        api_is_down = plan.without_api
+        warnings = [] if api_is_down else list(balancer_checks.inspect(context))
         plan_with_files = balancer_files.add_to_plan(context, self.ssh)
         return self.with_skipped_balancers(plan_with_files, warnings)
 
@@ -259,10 +265,9 @@ class Session(Runner):
     def _check_hosts(self, plan: Plan) -> None:
         """Refuse ``plan`` if a host cannot run its steps, or if manual edits on a load balancer cannot be kept."""
         # Nothing runs on a load balancer that is down, so it needs no check, unless the host has another role.
-        with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
-        hosts_to_skip = self.balancers_down.keys() - with_other_role
-        self.checked |= hosts_to_skip
-        # The check skips the hosts in ``checked``, and also finds the load balancers with manual edits.
+        names_with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
+        unused_balancers = self.balancers_down.keys() - names_with_other_role
+        self.checked |= unused_balancers
         edited_balancers = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
         if edited_balancers:
             balancer_files.must_be_kept(self.context(plan), self.ssh, edited_balancers)

@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.engine import history
-from scaler.errors import GuardError
+from scaler.errors import GuardError, ScalerError
 from scaler.gateways.ssh import Ssh, https, on_each
 from scaler.plan.plan import Plan
 from scaler.steps.load_balancers.backends import ca_of, read_backends
@@ -19,8 +19,10 @@ if TYPE_CHECKING:
 
 
 def could_block(plan: Plan) -> bool:
-    """Return whether ``plan`` uses the load balancers, and is not itself a move of the endpoint."""
-    if plan.new_endpoint or plan.without_api:
+    """Return whether an incomplete move of the endpoint could block ``plan``, because it uses the load balancers."""
+    is_itself_a_move = bool(plan.new_endpoint)
+    runs_while_api_is_down = plan.without_api
+    if is_itself_a_move or runs_while_api_is_down:
         return False
     hosts_per_balancer_step = plan.batches(
         "sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer", "resets-balancer"
@@ -28,17 +30,17 @@ def could_block(plan: Plan) -> bool:
     return bool(hosts_per_balancer_step)
 
 
-def must_not_block(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
+def must_not_block(context: StepContext, ssh: Ssh, exempt_names: Collection[str]) -> None:
     """Raise GuardError if an incomplete move of the API endpoint blocks the plan.
 
     That is so if the move's run is unfinished, or if the certificate of a future backend lacks the endpoint's name.
-    The hosts in ``checked`` were checked for an earlier plan of this command.
+    The certificates of the hosts in ``exempt_names`` are not checked.
     """
     # A plan that removes a dead host is allowed, since that host may be the reason why the move cannot finish.
     if not context.plan.dead:
         _must_have_no_unfinished_move(context.cluster)
     if context.cluster.loadbalancers:
-        _must_have_name_in_certificates(context, ssh, checked)
+        _must_have_name_in_certificates(context, ssh, exempt_names)
 
 
 def unfinished_error(known: history.History, run: history.Run, endpoint: str) -> GuardError:
@@ -64,16 +66,18 @@ def _must_have_no_unfinished_move(cluster: Cluster) -> None:
             raise unfinished_error(run_history, run, run.plan.new_endpoint)
 
 
-def _must_have_name_in_certificates(context: StepContext, ssh: Ssh, checked: Collection[str]) -> None:
+def _must_have_name_in_certificates(context: StepContext, ssh: Ssh, exempt_names: Collection[str]) -> None:
     """Raise GuardError if a master would become a backend although its certificate lacks the endpoint's name."""
     settings = context.cluster.settings
     leaving = [host.name for host in context.plan.leaving]
-    names_to_skip = {*checked, *leaving}
+    names_to_skip = {*exempt_names, *leaving}
     masters = [master for master in context.masters if master.name not in names_to_skip]
-    lacks_name = on_each(masters, partial(_lacks_endpoint_name, context, ssh))
+    results = on_each(masters, partial(_lacks_endpoint_name, context, ssh))
     for master in masters:
-        # "is True" skips an unreachable master, whose entry is an error instead of a boolean.
-        if lacks_name[master.name] is True and not _is_backend(context, master):
+        lacks_name_or_error = results[master.name]
+        if isinstance(lacks_name_or_error, ScalerError):
+            continue
+        if lacks_name_or_error and not _is_backend(context, master):
             raise GuardError(
                 f"{master.name} cannot be a backend: the certificate of its API server lacks {settings.api_host}",
                 hint=f"add the name first: scaler set-endpoint --address {settings.api_endpoint}",
@@ -86,6 +90,7 @@ def _lacks_endpoint_name(context: StepContext, ssh: Ssh, master: Host) -> bool:
     by_address = https.Request(address=master.address, port=settings.api_server_port, ca=ca_of(context))
     by_name = by_address.model_copy(update={"name": settings.api_host})
     address_response, name_response = https.send(ssh, master, [by_address, by_name])
+    # A request that fails TLS verification gets no HTTP status.
     answers_by_address = bool(address_response.status)
     answers_by_name = bool(name_response.status)
     return answers_by_address and not answers_by_name

@@ -50,9 +50,10 @@ def must_be_current(session: Session, plan: AnyPlan) -> None:
     missing_host_changes = missing_changes(session)
     if not missing_host_changes or _repairs_inventory(plan, set(missing_host_changes)):
         return
+    # If the endpoint is outdated although the first check passed, the plan repeats the missing move.
     plan_corrects_endpoint = bool(new_endpoint) and _outdated_endpoint_error(session) is not None
     if plan_corrects_endpoint:
-        # The hosts are corrected afterwards.
+        # A later command can correct the hosts.
         return
     raise _hosts_error(session.cluster, missing_host_changes)
 
@@ -103,14 +104,19 @@ def _outdated_endpoint_error(session: Session, planned: str = "") -> OutdatedInv
 
     Returns None if the new endpoint does not answer, or if it is the ``planned`` endpoint of this command.
     """
-    journals = _shared_journals(session)
-    moves = [(journal.run, journal.summary.endpoint) for journal in journals if journal.summary.endpoint]
+    moves = []
+    for journal in _shared_journals(session):
+        endpoint_move = journal.summary.endpoint
+        if endpoint_move:
+            moves.append((journal.run, endpoint_move))
     inventory_endpoint = session.cluster.settings.api_endpoint
     cluster_has_moved_away = any(move.old == inventory_endpoint for _, move in moves)
     if not cluster_has_moved_away:
         return None
     run, move = moves[-1]
-    if move.new in {inventory_endpoint, planned} or not _answers(session, move.new):
+    has_moved_back = move.new == inventory_endpoint
+    plan_repeats_move = move.new == planned
+    if has_moved_back or plan_repeats_move or not _answers(session, move.new):
         return None
     command = move.command
     if move.installs_balancers and not move.is_vip:
@@ -164,17 +170,20 @@ def _last_balancer_changes(session: Session) -> dict[str, RecordedChange]:
     records: dict[str, RecordedChange] = {}
     for journal in _shared_journals(session):
         # A move of the endpoint can replace the load balancers, so it outdates all earlier records.
-        if journal.summary.endpoint:
+        moved_endpoint = bool(journal.summary.endpoint)
+        if moved_endpoint:
             records.clear()
         # A host that joins or leaves the cluster can gain or lose a load balancer, which outdates its record.
-        joined_or_left = _by_host(journal.run, journal.summary.inventory)
+        membership_changes = journal.summary.inventory
+        joined_or_left = _records_by_host(journal.run, membership_changes)
         for name in joined_or_left:
             records.pop(name, None)
-        records |= _by_host(journal.run, journal.summary.balancers)
+        balancer_changes = journal.summary.balancers
+        records |= _records_by_host(journal.run, balancer_changes)
     return records
 
 
-def _by_host(run: str, changes: Collection[InventoryChange]) -> dict[str, RecordedChange]:
+def _records_by_host(run: str, changes: Collection[InventoryChange]) -> dict[str, RecordedChange]:
     """Return the ``changes`` of ``run`` by the names of their hosts."""
     records = {}
     for change in changes:
@@ -191,14 +200,14 @@ def _missing_members(session: Session) -> dict[str, RecordedChange]:
     records: dict[str, RecordedChange] = {}
     for journal in _shared_journals(session):
         membership_changes = journal.summary.inventory
-        records |= _by_host(journal.run, membership_changes)
-    not_in_inventory = _not_in_inventory(session.cluster, records)
-    if not not_in_inventory:
+        records |= _records_by_host(journal.run, membership_changes)
+    unwritten = _unwritten_records(session.cluster, records)
+    if not unwritten:
         return {}
-    group_by_host = {name: record.change.group for name, record in not_in_inventory.items()}
+    group_by_host = {name: record.change.group for name, record in unwritten.items()}
     names_in_cluster = _present_hosts(session, group_by_host)
     missing = {}
-    for name, record in not_in_inventory.items():
+    for name, record in unwritten.items():
         is_present = name in names_in_cluster
         was_added = record.change.joins
         change_still_holds = is_present == was_added
@@ -207,7 +216,7 @@ def _missing_members(session: Session) -> dict[str, RecordedChange]:
     return missing
 
 
-def _not_in_inventory(cluster: Cluster, records: Mapping[str, RecordedChange]) -> dict[str, RecordedChange]:
+def _unwritten_records(cluster: Cluster, records: Mapping[str, RecordedChange]) -> dict[str, RecordedChange]:
     """Return the ``records`` of hosts that joined a group and are not listed in it, or left it and still are."""
     names_by_group = {}
     for group in _GROUPS:

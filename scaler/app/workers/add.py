@@ -44,7 +44,7 @@ def prepare(
     """
     session.require_local_files()
     cluster = session.cluster
-    # For a member that has only a DNS name, take the session's copy of the host: it has the address of the Node.
+    # If the inventory has no IP address for a node, ``cluster`` has the address from its Node object: use that one.
     resolved_members = {host.name: host for host in addresses.nodes_without_ip(cluster)}
     hosts = [resolved_members.get(host.name, host) for host in hosts]
     progress(f"reading cluster {cluster.name}")
@@ -54,12 +54,12 @@ def prepare(
 
     candidates = [host for host in hosts if examined.host_states[host.name] is not NodeState.PRESENT]
     refused = refusals(examined.findings)
-    passing = [host.name for host in candidates if host.name not in refused]
-    continues_with_others = keep_going and bool(passing)
+    passing_names = [host.name for host in candidates if host.name not in refused]
+    continues_with_others = keep_going and bool(passing_names)
     if refused and not continues_with_others:
         hint = NEXT_STEP
-        if passing:
-            hint += f"; --keep-going would add the others: {host_list(passing)}"
+        if passing_names:
+            hint += f"; --keep-going would add the others: {host_list(passing_names)}"
         raise PreflightError(as_text(examined.findings), hint=hint)
 
     accepted = [host for host in hosts if host.name not in refused]

@@ -63,12 +63,9 @@ def examine(
     installer = session.installer.workers
     host_states = {host.name: add_node.node_state(host, session.cluster, state) for host in hosts}
 
-    # A host that is a node already may need a repair, for which it joins again.
     existing_nodes = [host for host in hosts if not host_states[host.name].needs_join]
     rejoin_finder = RejoinFinder(session, state)
-    rejoin_finder.inspect(existing_nodes)
-    nodes_to_repair = [finding.host for finding in rejoin_finder.findings]
-    for name in nodes_to_repair:
+    for name in _find_nodes_to_repair(rejoin_finder, existing_nodes):
         host_states[name] = NodeState.UNFINISHED
 
     candidates = [host for host in hosts if host_states[host.name] is not NodeState.PRESENT]
@@ -78,28 +75,24 @@ def examine(
     if joining:
         refused_commands.must_be_possible(session.cluster, "add-node")
 
-    # On an adopted cluster, report a wrong login before the slow work on the programs of the worker model.
     model = installer.usable_model()
-    refused_logins = binaries.refused_logins(session.ssh, joining, model.programs) if model else []
-    all_are_refused = len(refused_logins) == len(candidates)
-    if refused_logins and (all_are_refused or not keep_going):
-        return Examination(host_states, findings=tuple(refused_logins))
+    if refused_logins := _fatal_login_refusals(session, candidates, joining, model, keep_going=keep_going):
+        return Examination(host_states, findings=refused_logins)
 
+    candidate_names = [host.name for host in candidates]
     with Threads(2) as pool:
         build_task = pool.submit(installer.prepare_build, session, state, candidates, progress, joining=bool(joining))
-        network_task = pool.submit(networks.inspect, session, state, without=[host.name for host in candidates])
+        network_task = pool.submit(networks.inspect, session, state, without=candidate_names)
         wait_for_network = partial(_network_after_build, network_task, build_task)
-        progress("examining " + host_list(host.name for host in candidates))
+        progress(f"examining {host_list(candidate_names)}")
         power_readings = {} if booted else power.read_all(session.cluster, joining)
         probed = _probe(session, state, candidates, power_readings, model, wait_for_network)
 
     if joining:
-        master_without_bootstrap_tokens = network_task.result().proxy.without_tokens
-        installer.check_authentication(master_without_bootstrap_tokens)
+        _check_kubelet_authentication(session, network_task.result())
     if not booted:
-        # The probes have shown which other hosts still have a node installed.
-        still_installed = [host for host in joining if host.name in session.installed and host not in existing_nodes]
-        rejoin_finder.inspect(still_installed)
+        new_nodes = [host for host in joining if host not in existing_nodes]
+        rejoin_finder.inspect(_still_installed(session, new_nodes))
     return Examination(
         host_states,
         findings=_collect_findings(session, joining, probed, rejoin_finder),
@@ -111,8 +104,51 @@ def examine(
     )
 
 
+def _find_nodes_to_repair(rejoin_finder: RejoinFinder, existing_nodes: Sequence[Host]) -> list[str]:
+    """Inspect ``existing_nodes``, and return the names of the nodes that have to join again."""
+    rejoin_finder.inspect(existing_nodes)
+    # Each such node has a finding: a warning that describes its repair, or the reason why it is refused.
+    return [finding.host for finding in rejoin_finder.findings]
+
+
+def _fatal_login_refusals(
+    session: Session,
+    candidates: Sequence[Host],
+    joining: Sequence[Host],
+    model: WorkerModel | None,
+    *,
+    keep_going: bool,
+) -> tuple[Finding, ...]:
+    """Return the refused logins of the ``joining`` hosts; none if the command continues with other ``candidates``.
+
+    Logins are tried this early only with a worker ``model``, because the work on its programs is slow.
+    """
+    if not model:
+        return ()
+    refused_logins = binaries.refused_logins(session.ssh, joining, model.programs)
+    all_are_refused = len(refused_logins) == len(candidates)
+    if keep_going and not all_are_refused:
+        return ()
+    return tuple(refused_logins)
+
+
+def _check_kubelet_authentication(session: Session, network: NetworkSnapshot) -> None:
+    """Raise an error if new kubelets need bootstrap tokens, and an API server does not accept them."""
+    # The flags of the API server were read together with the kube-proxy mode.
+    master_without_bootstrap_tokens = network.proxy.without_tokens
+    session.installer.workers.check_authentication(master_without_bootstrap_tokens)
+
+
+def _still_installed(session: Session, hosts: Sequence[Host]) -> list[Host]:
+    """Return the ``hosts`` on which preflight found the files of a node that may belong to this cluster."""
+    return [host for host in hosts if host.name in session.installed]
+
+
 def _network_after_build(network_task: Future[NetworkSnapshot], build_task: Future[NodeBuild]) -> NetworkSnapshot:
-    """Return the network once the build has finished too, since the checks of preflight read the build's programs."""
+    """Wait for both tasks, and return the network snapshot.
+
+    Preflight must wait for ``build_task`` too, because it checks the programs that this task prepares for new nodes.
+    """
     # exception() waits without raising the build's error, which examine() raises at its end.
     build_task.exception()
     return network_task.result()
@@ -136,6 +172,7 @@ def _probe(
 ) -> _ProbedHosts:
     """Run preflight on the ``hosts`` that are not powered off, and add the findings about their power."""
     settings = session.cluster.settings
+    # The endpoint for a master is its own API server.
     api_servers = [settings.endpoint_for(master, master=True) for master in session.cluster.masters]
     off = frozenset(name for name, reading in power_readings.items() if reading.state == "off")
     running = [host for host in hosts if host.name not in off]
@@ -178,13 +215,13 @@ def _collect_findings(
     session: Session, joining: Sequence[Host], probed: _ProbedHosts, rejoin_finder: RejoinFinder
 ) -> tuple[Finding, ...]:
     """Return the findings of preflight that apply, the findings about rejoins, and the installer's refusals."""
-    keeping_files = {name for name, rejoin in rejoin_finder.rejoins.items() if rejoin.keeps_files}
-    to_install = {host.name for host in joining} - keeping_files
+    names_keeping_files = {name for name, rejoin in rejoin_finder.rejoins.items() if rejoin.keeps_files}
+    names_to_install = {host.name for host in joining} - names_keeping_files
     # A host that needs no installation runs as a node already, so a kubelet's files and ports are expected there.
     applicable = [
         finding
         for finding in probed.findings
-        if finding.host in to_install or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
+        if finding.host in names_to_install or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
     ]
     answering = [host for host in joining if host.name not in probed.off and host.name not in probed.silent]
     errors_of_incompatible_hosts = session.installer.workers.refuse_hosts(session.ssh, answering)

@@ -63,6 +63,7 @@ class JoinRecorder:
         for name in self._joining.intersection(event.hosts):
             if event.kind == "host-failed" and not has_tag(event.step, "needs-only-api"):
                 self._failed[name] = FailedJoin(address=self._plan.host(name).address, run=event.run, at=event.at)
+            # "host-left" means that the host is left incomplete; its step is the one that could not be undone.
             rollback_was_not_tried = event.kind == "host-left" and not event.step
             if rollback_was_not_tried:
                 # The next run finishes this join, so it does not count as failed.
