@@ -43,28 +43,30 @@ class ControlPlaneStarted(FixedDescription, NoUndo):
             backend_addresses |= {backend.address for backend in backends}
         # An earlier run may have made a host a backend already. Its API server may restart now, so such hosts are
         # disabled in the load balancers and started one at a time.
-        serving = [host for host in hosts if host.address in backend_addresses]
-        _add_masters(context, serving)
+        backend_hosts = [host for host in hosts if host.address in backend_addresses]
+        _record_as_in_service(context, backend_hosts)
         failures: Failures = {}
-        for host in serving:
-            disabled_in = disable(context, host)
-            failures |= _start(context, [host], disabled_in)
-        new_hosts = [host for host in hosts if host not in serving]
+        for host in backend_hosts:
+            balancers_to_reenable = disable(context, host)
+            failures |= _start(context, [host], balancers_to_reenable)
+        new_hosts = [host for host in hosts if host not in backend_hosts]
         if new_hosts:
-            failures |= _start(context, new_hosts, disabled_in=())
-        _add_masters(context, hosts_except(new_hosts, failures))
+            failures |= _start(context, new_hosts, balancers_to_reenable=())
+        started_hosts = hosts_except(new_hosts, failures)
+        _record_as_in_service(context, started_hosts)
         return failures
 
 
-def _add_masters(context: StepContext, hosts: Sequence[Host]) -> None:
+def _record_as_in_service(context: StepContext, hosts: Sequence[Host]) -> None:
     """Add ``hosts`` to the run's masters in service, unless they are among them."""
-    context.masters += hosts_except(hosts, {master.name for master in context.masters})
+    names_in_service = {master.name for master in context.masters}
+    context.masters += hosts_except(hosts, names_in_service)
 
 
-def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Balancer]) -> Failures:
+def _start(context: StepContext, hosts: Sequence[Host], balancers_to_reenable: Sequence[Balancer]) -> Failures:
     """Start and verify the control planes of ``hosts`` in parallel; return each host's failure.
 
-    ``disabled_in`` are the load balancers in which a host is enabled again once its API server is ready.
+    Once a host's API server is ready, the host is enabled again in ``balancers_to_reenable``.
     """
     members = context.etcd.members()
     etcd_servers = {host.name: client_urls(members, first=host) for host in hosts}
@@ -76,7 +78,7 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
     def verify(host: Host) -> None:
         """Wait for the API server, enable it, wait for the controllers, and compare the host with other masters."""
         must_be_ready(context, host)
-        enable(context, disabled_in, host)
+        enable(context, balancers_to_reenable, host)
         for unit in CONTROLLERS:
             must_be_healthy(context, host, unit)
         inherited.must_equal_the_others(context, host, COMPONENTS)
@@ -87,13 +89,16 @@ def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Ba
         installer.prepare_restart(context.ssh, host, etcd_servers[host.name])
 
     failures = failures_on(hosts, prepare_restart)
-    failures |= install_hosts(context, hosts_except(hosts, failures), units, etcd_servers=etcd_servers)
-    return failures | failures_on(hosts_except(hosts, failures), verify)
+    prepared_hosts = hosts_except(hosts, failures)
+    failures |= install_hosts(context, prepared_hosts, units, etcd_servers=etcd_servers)
+    started_hosts = hosts_except(hosts, failures)
+    return failures | failures_on(started_hosts, verify)
 
 
 def must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
     """Wait until the controller in ``unit`` answers /healthz; raises StepError with its log."""
-    address, port = context.installer.masters.health_endpoint(host, unit.removesuffix(".service"))
+    controller = unit.removesuffix(".service")
+    address, port = context.installer.masters.health_endpoint(host, controller)
     request = https.Request(address=address, port=port, path="/healthz")
 
     def probe() -> str:

@@ -59,10 +59,11 @@ class ApiserverValidated(FixedDescription):
             must_read_and_write(context, host)
             etcd_runs_on_masters = context.own_etcd
             if etcd_runs_on_masters:
-                # A later step starts the API server again, with the local etcd member in --etcd-servers.
+                # The API server may stop now: a later step starts it with the local etcd member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)
 
-        failures |= failures_on(hosts_except(hosts, failures), test)
+        started_hosts = hosts_except(hosts, failures)
+        failures |= failures_on(started_hosts, test)
         # Wait for the transfers now: a host must not serve files to others once it is a member of etcd.
         send_ahead.wait_for_transfers(context, hosts)
         return failures
@@ -87,7 +88,8 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
     # A wildcard is tested with one name that it matches.
     names = [name.replace("*", "scaler") for name in installer.api_server_names(context.cluster, host)]
     requests = [https.Request(address=host.address, port=lb.API_SERVER_PORT, name=name, ca=ca) for name in names]
-    for name, response in zip(names, https.send(context.ssh, host, requests), strict=True):
+    responses = https.send(context.ssh, host, requests)
+    for name, response in zip(names, responses, strict=True):
         if error := installer.readyz_error(response):
             raise StepError(f"{host.name}: its API server does not answer as {name}: {error}")
 
@@ -95,18 +97,18 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
 def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[Host]) -> None:
     """Connect to the API server of ``host`` from each present and new master, and from each load balancer."""
     driver = lb.driver_for(context.cluster.settings.loadbalancer)
-    clients = [*context.masters, *new_masters]
+    client_hosts = [*context.masters, *new_masters]
     # Load balancers that run on every worker are not tested.
     runs_on_every_worker = driver.everywhere
     if not runs_on_every_worker:
-        clients += [balancer.host for balancer in serving_balancers(context) if balancer.host]
-    other_hosts = {client.name: client for client in clients if client.name != host.name}
+        client_hosts += [balancer.host for balancer in serving_balancers(context) if balancer.host]
+    other_hosts_by_name = {client.name: client for client in client_hosts if client.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
-    for other in other_hosts.values():
-        response = https.send(context.ssh, other, [request])[0]
+    for client_host in other_hosts_by_name.values():
+        response = https.send(context.ssh, client_host, [request])[0]
         if error := context.installer.masters.readyz_error(response):
             raise StepError(
-                f"{other.name} does not reach the API server of {host.name}: {error}",
+                f"{client_host.name} does not reach the API server of {host.name}: {error}",
                 hint=f"check firewalls for {host.address}:{lb.API_SERVER_PORT}",
             )
 

@@ -75,22 +75,23 @@ class UncordonNodes(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon the hosts' nodes, delete the records that the join needed, and warn of failing DaemonSets."""
         names = [host.name for host in hosts]
-        context.step_result = _uncordon(context, names)
+        context.step_result = _uncordon_and_summarize(context, names)
         # Remove the annotations that name the run and hold the node's state before the join.
         context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         try:
             # Delete the ConfigMaps that kept the labels and taints of the hosts while they were on standby.
-            kept_marks.forget(context.kube, context.plan.marks, hosts)
+            labels_and_taints = context.plan.marks
+            kept_marks.forget(context.kube, labels_and_taints, hosts)
         except ScalerError as e:
             context.warn(f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}")
         if context.cluster.settings.verify_daemonsets == "warn":
-            nodes_for_startup_taint = startup_taint.candidates(context.plan)
-            were_tainted = bool(nodes_for_startup_taint)
+            startup_taint_candidates = startup_taint.candidates(context.plan)
+            were_tainted = bool(startup_taint_candidates)
             daemon_pods.report(context, names, were_tainted=were_tainted)
         return {}
 
 
-def _uncordon(context: StepContext, names: Sequence[str]) -> str:
+def _uncordon_and_summarize(context: StepContext, names: Sequence[str]) -> str:
     """Uncordon the nodes ``names``, except for the nodes that the plan keeps cordoned.
 
     Return the step's result line if any node stays cordoned, and otherwise an empty string.
@@ -101,7 +102,8 @@ def _uncordon(context: StepContext, names: Sequence[str]) -> str:
         return f"Nodes left cordoned, like {cordoned_reference_node}"
     # A host rejoins if it was a node of the cluster before this run.
     rejoins = context.plan.rejoins
-    kept_cordoned = [name for name, rejoin in rejoins.items() if rejoin.stays_cordoned and name in names]
+    cordoned_rejoining_names = [name for name, rejoin in rejoins.items() if rejoin.stays_cordoned]
+    kept_cordoned = [name for name in cordoned_rejoining_names if name in names]
     if len(kept_cordoned) == len(names):
         return "Nodes left cordoned"
     context.kube.uncordon(name for name in names if name not in kept_cordoned)

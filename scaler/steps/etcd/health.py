@@ -30,7 +30,7 @@ HOLD_SECONDS = 6.0
 # After a change it is enough that all members agree; the next change waits for HOLD_SECONDS.
 AFTER_CHANGE_SECONDS = 2.0
 TIMEOUT_SECONDS = 30.0
-EVERY_SECONDS = 1.0
+READ_INTERVAL_SECONDS = 1.0
 _SHORTEST_PAUSE = 0.1
 # For this long after the check before the plan, one second of stability is enough.
 FRESH_SECONDS = 30.0
@@ -110,14 +110,16 @@ def addition_refusal(state: EtcdState, own_member_ids: Collection[int]) -> EtcdR
 
 def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
     """Refuse a new member if the largest database is close to the quota of any voting member."""
-    size = max(state.status[member.id].db_size for member in state.voting_members)
+    largest_db_bytes = max(state.status[member.id].db_size for member in state.voting_members)
     for member in state.voting_members:
         quota = quota_of(state, member)
-        if not is_full(size, quota):
+        if not is_full(largest_db_bytes, quota):
             continue
         is_default_quota = quota == QUOTA_BYTES
-        limit = "etcd's default quota" if is_default_quota else f"the quota of {member.called} ({quota // MIB} MiB)"
-        text = f"the database has {size // MIB} MiB, more than {MAX_FILL:.0%} of {limit}"
+        quota_text = (
+            "etcd's default quota" if is_default_quota else f"the quota of {member.called} ({quota // MIB} MiB)"
+        )
+        text = f"the database has {largest_db_bytes // MIB} MiB, more than {MAX_FILL:.0%} of {quota_text}"
         hint = "scaler defrag; if that frees too little, raise quota-backend-bytes"
         return EtcdRefusal(Reason.UNHEALTHY, text, hint)
     return None
@@ -198,11 +200,12 @@ def _refusal_reason(members: Collection[quorum.MemberHealth]) -> Reason:
 
 def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal | None:
     """Return a refusal if one of ``voters`` has an alarm or lags behind, or if etcd has no leader; else None."""
-    other_member_ids = {member.id for member in state.members if member not in voters}
-    alarms = [alarm for alarm in state.alarms if alarm.member not in other_member_ids]
+    # An alarm counts unless it belongs to a known member outside ``voters``.
+    ignored_member_ids = {member.id for member in state.members if member not in voters}
+    alarms = [alarm for alarm in state.alarms if alarm.member not in ignored_member_ids]
     if alarms:
-        refusal = may_stop.describe_alarms(state, alarms)
-        return EtcdRefusal(Reason.ALARM, refusal.text, refusal.hint)
+        description = may_stop.describe_alarms(state, alarms)
+        return EtcdRefusal(Reason.ALARM, description.text, description.hint)
     if state.leader is None:
         return EtcdRefusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
     applied_indexes = [state.status[member.id].applied for member in voters]
@@ -263,6 +266,7 @@ class _StabilityWatch:
         # The peer URLs of the members to remove; None if a member is to be added.
         self._leaving_urls = leaving_urls
         self._deadline = clock.monotonic() + scaled(timeout)
+        # The pause before the next read of etcd.
         self._pause_seconds = 0.0
         # The samples since the last refusal or election.
         self.stable_samples: list[_Sample] = []
@@ -274,19 +278,20 @@ class _StabilityWatch:
         """
         self._clock.sleep(self._pause_seconds)
         read_started_at = self._clock.monotonic()
-        result = _inspect(self._etcd, self._own_member_ids, self._leaving_urls)
+        result = _read_state_or_refusal(self._etcd, self._own_member_ids, self._leaving_urls)
         now = self._clock.monotonic()
 
         if isinstance(result, EtcdRefusal):
             if result.reason in _PERMANENT_REASONS or now >= self._deadline:
                 raise _unstable_error(result, self._leaving_urls)
             self.stable_samples.clear()
-            self._pause_seconds = EVERY_SECONDS
+            self._pause_seconds = READ_INTERVAL_SECONDS
             return result
 
-        self._record(_Sample(state=result, read_at=now))
+        state = result
+        self._record(_Sample(state=state, read_at=now))
         stable_seconds = now - self.stable_samples[0].read_at
-        remaining_seconds = self._needed_seconds(result) - stable_seconds
+        remaining_seconds = self._needed_seconds(state) - stable_seconds
         if remaining_seconds <= 0:
             return None
         self._pause_seconds = _next_pause(remaining_seconds, read_seconds=now - read_started_at)
@@ -318,7 +323,7 @@ def _next_pause(remaining_seconds: float, *, read_seconds: float) -> float:
     The last pause is shorter than usual, so that the last read ends when ``remaining_seconds`` are over.
     """
     seconds_until_last_read = max(remaining_seconds - read_seconds, _SHORTEST_PAUSE)
-    return min(EVERY_SECONDS, seconds_until_last_read)
+    return min(READ_INTERVAL_SECONDS, seconds_until_last_read)
 
 
 def _raft_term(state: EtcdState) -> int:
@@ -338,7 +343,7 @@ def _unstable_error(refused: EtcdRefusal, leaving_urls: Collection[str] | None) 
     )
 
 
-def _inspect(
+def _read_state_or_refusal(
     etcd: Etcd, own_member_ids: Collection[int], leaving_urls: Collection[str] | None
 ) -> EtcdState | EtcdRefusal:
     """Read etcd; return its state if the members may be changed now, or else the refusal.
@@ -355,18 +360,20 @@ def _inspect(
         refusal = addition_refusal(with_quotas(etcd, state), own_member_ids)
     else:
         refusal = removal_refusal(state, own_member_ids, leaving_urls)
-    return refusal or state
+    if refusal is not None:
+        return refusal
+    return state
 
 
 def retry_until_done(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 0.25) -> str:
     """Repeat ``attempt`` until it succeeds or the time is up; return its last result.
 
     ``attempt`` returns why it has not succeeded, or an empty string on success. A StepError is raised at once. Any
-    other ScalerError counts as a failed attempt. Its request may still have reached etcd, so each attempt must read
-    from etcd what is left to do.
+    other ScalerError counts as a failed attempt. A failed attempt may still have changed etcd, so ``attempt`` must
+    be safe to repeat.
     """
 
-    def reason() -> str:
+    def try_once() -> str:
         try:
             return attempt()
         except StepError:
@@ -374,7 +381,7 @@ def retry_until_done(clock: Clock, attempt: Callable[[], str], *, timeout: float
         except ScalerError as e:
             return e.message or e.kind
 
-    return wait_while(clock, reason, timeout=timeout, every=every)
+    return wait_while(clock, try_once, timeout=timeout, every=every)
 
 
 def measure_two_voter_period(context: StepContext) -> None:
@@ -392,18 +399,19 @@ def measure_two_voter_period(context: StepContext) -> None:
     context[_TWO_VOTERS_SINCE] = now if has_two_voters else None
 
 
-def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) -> None:
-    """Record ``fact`` in the journal with the size of etcd after a change, and report that size."""
+def report_quorum(context: StepContext, state: EtcdState, change_details: dict[str, str]) -> None:
+    """Record ``change_details`` in the journal with the number of voters and the quorum, and report both numbers."""
     voter_count = len(state.voting_members)
     quorum_size = quorum.quorum(voter_count)
     tolerated_count = quorum.tolerance(voter_count)
-    context.note({**fact, "voters": voter_count, "quorum": quorum_size})
+    context.note({**change_details, "voters": voter_count, "quorum": quorum_size})
     context.say(f"etcd's voting members: {voter_count}, quorum: {quorum_size}, failures tolerated: {tolerated_count}")
 
 
 def client_urls(members: Sequence[Member], first: Host | None = None) -> list[str]:
     """Return the client URLs of all voting members, beginning with the one on ``first``."""
-    urls = sorted(member.client_urls[0] for member in members if not member.learner and member.client_urls)
+    voters = [member for member in members if not member.learner]
+    urls = sorted(voter.client_urls[0] for voter in voters if voter.client_urls)
     if first and client_url(first) in urls:
         urls.remove(client_url(first))
         urls.insert(0, client_url(first))
@@ -420,7 +428,8 @@ def data_difference(etcd: Etcd, state: EtcdState) -> str:
     if len(compact_revisions) > 1:
         return ""
     digests = {member.called: responses[member.id].hash for member in healthy if member.id in responses}
-    if len(set(digests.values())) <= 1:
+    all_digests_agree = len(set(digests.values())) <= 1
+    if all_digests_agree:
         return ""
     listing = ", ".join(f"{name} {digest:x}" for name, digest in digests.items())
     return f"the members' data differs at revision {revision}: {listing}"
@@ -434,13 +443,14 @@ class WaitForEtcd(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
-        seconds_since_check = context.clock.monotonic() - context[STABLE_AT]
+        checked_during_planning_at = context[STABLE_AT]
+        seconds_since_check = context.clock.monotonic() - checked_during_planning_at
         was_just_checked = seconds_since_check < FRESH_SECONDS
-        hold = 1.0 if was_just_checked else HOLD_SECONDS
+        stable_seconds = 1.0 if was_just_checked else HOLD_SECONDS
         leaving_urls = [peer_url(host) for host in hosts if context.plan.removes(host)]
         # Without leaving members, None selects the checks for an addition.
         wait_until_stable(
-            context.etcd, context.clock, context.own_members, hold=hold, leaving_urls=leaving_urls or None
+            context.etcd, context.clock, context.own_members, hold=stable_seconds, leaving_urls=leaving_urls or None
         )
         # Forget the check made during planning: the members change next, so a later wait needs the full time.
         context[STABLE_AT] = float("-inf")

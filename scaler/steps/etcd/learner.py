@@ -72,15 +72,7 @@ class AddLearner(FixedDescription):
         """
         for host in hosts:
             url = peer_url(host)
-            member = _find_member(context, url)
-            if member is None:
-                context.note({"intent": "member add --learner", "peer_url": url})
-            else:
-                _must_not_be_foreign_learner(context, host, member)
-            # Record the URL for a rollback before the request, which may take effect even if it fails.
-            context[_REQUESTED_PEER_URLS].add(url)
-            if member is None:
-                member = _add_learner(context, url)
+            member = _find_or_add_member(context, host)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
             name = context.installer.masters.member_name(host)
@@ -146,17 +138,32 @@ def _find_member(context: StepContext, url: str) -> Member | None:
     return next((member for member in context.etcd.members() if url in member.peer_urls), None)
 
 
+def _find_or_add_member(context: StepContext, host: Host) -> Member:
+    """Return the member of ``host``, added as a learner if etcd has none; record its peer URL for a rollback."""
+    url = peer_url(host)
+    existing_member = _find_member(context, url)
+    if existing_member is not None:
+        _must_not_be_foreign_learner(context, host, existing_member)
+        context[_REQUESTED_PEER_URLS].add(url)
+        return existing_member
+    context.note({"intent": "member add --learner", "peer_url": url})
+    # Record the URL before the request, which may take effect even if it fails.
+    context[_REQUESTED_PEER_URLS].add(url)
+    return _add_learner(context, url)
+
+
 def _add_learner(context: StepContext, url: str) -> Member:
     """Request a learner with the peer URL ``url`` until etcd lists it; return the new member."""
 
     def attempt() -> str:
-        why = "etcd accepted the request, but does not list it"
         try:
             context.etcd.add_learner(url)
         except ScalerError as e:
-            why = e.message or e.kind
+            reason_if_missing = e.message or e.kind
+        else:
+            reason_if_missing = "etcd accepted the request, but does not list it"
         # The member list decides: a request whose response was lost may have succeeded.
-        return "" if _find_member(context, url) else why
+        return "" if _find_member(context, url) else reason_if_missing
 
     if why := retry_until_done(context.clock, attempt, timeout=ADD_SECONDS):
         raise StepError(f"cannot add the learner to etcd: {why}; waited {limit_text(ADD_SECONDS)}")
@@ -188,7 +195,8 @@ class StartLearner(NoUndo):
             _set_start_timeout(context, host, unlimited=True)
             if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_WAIT_SECONDS):
                 raise StepError(f"{host.name}: {failures[host.name]}")
-            if why := retry_until_done(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS):
+            why_unstarted = partial(_why_unstarted, context, host)
+            if why := retry_until_done(context.clock, why_unstarted, timeout=START_SECONDS):
                 raise StepError(
                     f"{host.name}: its etcd member has not started after {limit_text(START_SECONDS)}: {why}"
                     + log_excerpt(context, host, ETCD_UNIT)
@@ -201,7 +209,8 @@ def _why_unstarted(context: StepContext, host: Host) -> str:
     member = _find_member(context, peer_url(host))
     if member is None:
         return "it is no longer in etcd's list"
-    return "" if member.name else "etcd lists it as unstarted"
+    has_started = bool(member.name)
+    return "" if has_started else "etcd lists it as unstarted"
 
 
 START_LEARNER = StartLearner()

@@ -62,9 +62,9 @@ class WaitForLearner(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until each learner has caught up with the leader, then restore systemd's start timeout for etcd."""
         for host in hosts:
-            catch_up = _CatchUp(context, host)
-            # No timeout is needed: is_behind raises StepError when the learner stops making progress.
-            wait_while(context.clock, catch_up.is_behind, timeout=math.inf, every=SAMPLE_INTERVAL_SECONDS)
+            watch = _CatchUpWatch(context, host)
+            # No timeout is needed: poll raises StepError when the learner stops making progress.
+            wait_while(context.clock, watch.poll, timeout=math.inf, every=SAMPLE_INTERVAL_SECONDS)
             restore_start_timeout(context, host)
         return {}
 
@@ -82,7 +82,7 @@ def _read_stored_bytes(context: StepContext, host: Host) -> int:
     return stored.size_bytes
 
 
-class _CatchUp:
+class _CatchUpWatch:
     """Track how one learner catches up with the leader."""
 
     def __init__(self, context: StepContext, host: Host) -> None:
@@ -96,30 +96,30 @@ class _CatchUp:
         self._database_load_seconds = 0
         # The learner's applied index, and the leader's index and term; -1 before the first sample.
         self._applied_index = -1
-        self._leader_index = -1
+        self._last_leader_index = -1
         self._term = -1
         # In how many samples in a row the learner was close to the leader.
         self._caught_up_streak = 0
 
-    def is_behind(self) -> bool:
+    def poll(self) -> bool:
         """Take a sample, and return whether more are needed; raises StepError if the learner makes no progress."""
         try:
-            situation = self._sample(self._context.etcd.inspect())
+            situation = self._record_sample(self._context.etcd.inspect())
         except StepError:
             raise
         except ScalerError as e:
             self._caught_up_streak = 0
             situation = e.message
-        stall_limit = self._context.cluster.settings.etcd_stall_seconds + self._database_load_seconds
+        limit_seconds = self._context.cluster.settings.etcd_stall_seconds + self._database_load_seconds
         stalled_seconds = self._context.clock.monotonic() - self._last_progress_at
-        if stalled_seconds > stall_limit:
+        if stalled_seconds > limit_seconds:
             raise StepError(
-                f"{self._host.name}: its learner makes no progress for {stall_limit} s: {situation}"
+                f"{self._host.name}: its learner makes no progress for {limit_seconds} s: {situation}"
                 + log_excerpt(self._context, self._host, ETCD_UNIT)
             )
         return self._caught_up_streak < REQUIRED_STREAK
 
-    def _sample(self, state: EtcdState) -> str:
+    def _record_sample(self, state: EtcdState) -> str:
         """Compare the learner with the leader, and update the count of samples in a row in which it was caught up.
 
         Returns the learner's situation as text, for the error that is raised if it stalls.
@@ -142,7 +142,9 @@ class _CatchUp:
             self._track_disk_writes(leader_status.db_size)
             return "the learner does not answer"
         self._track_term(leader, leader_status.header.raft_term)
-        lag = self._track_lag(leader_status.raft_index, learner_status.applied)
+        self._track_applied_index(learner_status.applied)
+        lag = leader_status.raft_index - learner_status.applied
+        self._update_streak(lag, leader_index=leader_status.raft_index)
         self._context.say(f"{self._host.name}: {max(lag, 0)} raft entries behind {leader.called}")
         return f"{lag} entries behind the leader"
 
@@ -154,21 +156,23 @@ class _CatchUp:
             self._context.note({"leader": leader.hex, "term": term})
         self._term = term
 
-    def _track_lag(self, leader_index: int, applied_index: int) -> int:
-        """Record the learner's progress, and whether it is close to the leader; return how many entries it lacks."""
+    def _track_applied_index(self, applied_index: int) -> None:
+        """Record progress if the learner has applied raft entries since the last sample."""
         if applied_index > self._applied_index:
             self._applied_index = applied_index
             self._last_progress_at = self._context.clock.monotonic()
-        is_first_sample = self._leader_index < 0
-        entries_per_second = 0 if is_first_sample else (leader_index - self._leader_index) / SAMPLE_INTERVAL_SECONDS
-        self._leader_index = leader_index
-        lag = leader_index - applied_index
+
+    def _update_streak(self, lag: int, *, leader_index: int) -> None:
+        """Extend the streak of caught-up samples if the learner's ``lag``, in entries, is small; else reset it."""
+        is_first_sample = self._last_leader_index < 0
+        new_entries = leader_index - self._last_leader_index
+        entries_per_second = 0 if is_first_sample else new_entries / SAMPLE_INTERVAL_SECONDS
+        self._last_leader_index = leader_index
         # On a busy cluster, a lag of one second's writes still counts as caught up.
         if lag <= max(MAX_LAG, entries_per_second):
             self._caught_up_streak += 1
         else:
             self._caught_up_streak = 0
-        return lag
 
     def _track_disk_writes(self, database_bytes: int) -> None:
         """Record progress if a learner that does not answer yet has written more data to disk."""
@@ -205,19 +209,20 @@ class PromoteMember(FixedDescription, NoUndo):
             # The learner must be set up like the running members before it gets a vote.
             inherited.must_equal_the_others(context, host, [ETCD])
             url = health.peer_url(host)
-            try_promotion = partial(_promote, context, url)
+            try_promotion = partial(_try_to_promote, context, url)
             if why := health.retry_until_done(context.clock, try_promotion, timeout=PROMOTE_SECONDS):
                 raise StepError(
                     f"etcd does not promote the learner at {url}: {why}; waited {limit_text(PROMOTE_SECONDS)}"
                 )
             health.measure_two_voter_period(context)
-            hold = health.AFTER_CHANGE_SECONDS
-            state = health.wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold)
+            state = health.wait_until_stable(
+                context.etcd, context.clock, context.own_members, hold=health.AFTER_CHANGE_SECONDS
+            )
             health.report_quorum(context, state, {"voter": host.name})
         return {}
 
 
-def _promote(context: StepContext, url: str) -> str:
+def _try_to_promote(context: StepContext, url: str) -> str:
     """Make one attempt to promote the learner at ``url``; return why it does not vote yet, or an empty string."""
     state = context.etcd.inspect()
     member = state.at(url)
@@ -231,7 +236,7 @@ def _promote(context: StepContext, url: str) -> str:
     if state.leader is None:
         return "etcd has no leader now"
     if member.id not in state.status:
-        # etcd itself would promote a learner that has failed since it caught up.
+        # etcd does not check this: it would promote a learner that caught up and then failed.
         return "the learner does not answer"
     _must_have_room(health.with_quotas(context.etcd, state), member)
     context.note({"intent": "member promote", "member": member.hex})
@@ -242,10 +247,10 @@ def _promote(context: StepContext, url: str) -> str:
 
 def _must_have_room(state: EtcdState, learner: Member) -> None:
     """Raise StepError if the database nearly fills the learner's quota: its alarm would stop the cluster's writes."""
-    size = max(status.db_size for status in state.status.values())
+    largest_db_bytes = max(status.db_size for status in state.status.values())
     quota = health.quota_of(state, learner)
-    if health.is_full(size, quota):
-        size_mib = size // health.MIB
+    if health.is_full(largest_db_bytes, quota):
+        size_mib = largest_db_bytes // health.MIB
         quota_mib = quota // health.MIB
         raise StepError(
             f"{learner.called}: the database has {size_mib} MiB, more than {health.MAX_FILL:.0%} of the learner's "

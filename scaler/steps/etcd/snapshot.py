@@ -34,7 +34,8 @@ def save(
 ) -> SnapshotStatus:
     """Save a snapshot of etcd to ``target``, and write a record that describes it.
 
-    If the snapshot's revision is older than etcd's revision just before, the file is deleted and StepError is raised.
+    If the snapshot's revision is older than the one that etcd reported before the snapshot, the file is deleted and
+    StepError is raised. ``before_upgrade_from`` names the cluster's old versions if an upgrade follows.
     """
     statuses = etcd.status(etcd.members()).values()
     newest_status = max(statuses, key=lambda status: status.header.revision, default=MemberStatus())
@@ -83,8 +84,8 @@ class SnapshotSaved(NoUndo):
             context.etcd,
             context.cluster.name,
             target,
-            context.clock.now(),
-            context.say,
+            now=context.clock.now(),
+            progress=context.say,
             before_upgrade_from=versions_before_upgrade,
         )
         context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
@@ -96,7 +97,8 @@ class SnapshotSaved(NoUndo):
 
 
 def _changes_versions(plan: Plan) -> bool:
-    """Return whether ``plan`` changes versions; only such kinds of plans name a function that reads the old ones."""
+    """Return whether ``plan`` changes the cluster's versions."""
+    # Only a kind of plan that changes versions has the import path of a function that reads the old versions.
     version_reader_path = plan.kind.snapshot_versions
     return bool(version_reader_path)
 

@@ -41,8 +41,8 @@ def driver_of(context: StepContext) -> LoadBalancer:
 
 
 def clients(context: StepContext) -> BalancerClients:
-    """Return the clients that a load balancer driver may use."""
-    return lb.BalancerClients(_with_new_masters(context), context.ssh, playbook_runner(context), ca_of(context))
+    """Return what a load balancer driver works with: the cluster, SSH, a playbook runner and the cluster's CA."""
+    return lb.BalancerClients(_cluster_with_new_masters(context), context.ssh, playbook_runner(context), ca_of(context))
 
 
 def playbook_runner(context: StepContext) -> Play:
@@ -56,8 +56,8 @@ def playbook_runner(context: StepContext) -> Play:
     return play
 
 
-def _with_new_masters(context: StepContext) -> Cluster:
-    """Return the cluster with the masters that serve already, but are not in the inventory yet."""
+def _cluster_with_new_masters(context: StepContext) -> Cluster:
+    """Return a copy of the cluster that also has the masters that serve already, but are not in the inventory yet."""
     inventory_masters = context.cluster.masters
     serving_masters = context.masters
     masters = {host.name: host for host in (*inventory_masters, *serving_masters)}
@@ -65,10 +65,11 @@ def _with_new_masters(context: StepContext) -> Cluster:
 
 
 def reachable_balancers(context: StepContext, skipped_names: Collection[str] = ()) -> list[Balancer]:
-    """Return the load balancers that are not in ``skipped_names``, permanently lost, or known to be down."""
-    excluded = {*skipped_names, *context.plan.dead, *context.balancers_down}
-    balancers = driver_of(context).balancers(_with_new_masters(context))
-    return [balancer for balancer in balancers if balancer.name not in excluded]
+    """Return the load balancers except those in ``skipped_names``, those permanently lost and those known as down."""
+    permanently_lost_names = context.plan.dead
+    excluded_names = {*skipped_names, *permanently_lost_names, *context.balancers_down}
+    balancers = driver_of(context).balancers(_cluster_with_new_masters(context))
+    return [balancer for balancer in balancers if balancer.name not in excluded_names]
 
 
 def read_backends(context: StepContext, skipped_names: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
@@ -142,12 +143,14 @@ def unless_down(context: StepContext, balancer: Balancer, *, reloads: bool = Fal
     try:
         yield
     except ScalerError:
+        # Only a load balancer with a known host, in a cluster that exists already, can be left out.
         if balancer.host is None or context.plan.creates_cluster:
             raise
-        if reloads and not _is_unreachable(context, balancer.host):
+        configuration_may_be_faulty = reloads and not _is_unreachable(context, balancer.host)
+        if configuration_may_be_faulty:
             raise
-        is_down = _leave_out_if_down(context, balancer)
-        if not is_down:
+        was_left_out = _leave_out_if_down(context, balancer)
+        if not was_left_out:
             raise
 
 
@@ -196,9 +199,11 @@ def vip_holder_last(context: StepContext, balancers: Sequence[Balancer]) -> list
         return list(balancers)
     hosts = [balancer.host for balancer in balancers if balancer.host]
     results = on_each(hosts, partial(holds_vip, context))
-    # A result can also be an error.
-    holders = {name for name, result in results.items() if result is True}
-    return sorted(balancers, key=lambda balancer: balancer.name in holders)
+    # Each result is True, False, or the error of a host that could not be asked.
+    holder_names = {name for name, result in results.items() if result is True}
+    standbys = [balancer for balancer in balancers if balancer.name not in holder_names]
+    holders = [balancer for balancer in balancers if balancer.name in holder_names]
+    return standbys + holders
 
 
 def _leaving_addresses(context: StepContext) -> set[str]:
@@ -220,66 +225,70 @@ def must_serve(
     """
     driver = driver_of(context)
     lb_clients = clients(context)
-    wanted = {master.address for master in masters}
-    may_be_down = _leaving_addresses(context) | {master.address for master in down}
+    master_addresses = {master.address for master in masters}
+    addresses_allowed_down = _leaving_addresses(context) | {master.address for master in down}
 
     def why_not_serving() -> str:
         try:
             backends = driver.serving(lb_clients, balancer)
             if not exactly:
-                backends = tuple(backend for backend in backends if backend.address in wanted)
-            if difference := _compare_backends(backends, wanted, may_be_down):
+                backends = tuple(backend for backend in backends if backend.address in master_addresses)
+            if difference := _describe_mismatch(backends, master_addresses, addresses_allowed_down):
                 return difference
-            # The probe returns why the API does not answer, or an empty string.
-            return driver.probe(lb_clients, balancer)
+            why_api_does_not_answer = driver.probe(lb_clients, balancer)
         except ScalerError as error:
             return error.message or error.kind
+        return why_api_does_not_answer
 
     if why := wait_while(context.clock, why_not_serving, timeout=UP_SECONDS, every=0.25):
         names = ", ".join(master.name for master in masters)
         raise StepError(f"{balancer.name} does not serve {names}: {why}; waited {limit_text(UP_SECONDS)}")
 
 
-def _compare_backends(backends: Sequence[Backend], wanted: set[str], may_be_down: set[str]) -> str:
-    """Return a text on how ``backends`` differ from the ``wanted`` addresses; empty if they match.
+def _describe_mismatch(
+    backends: Sequence[Backend], wanted_addresses: set[str], addresses_allowed_down: set[str]
+) -> str:
+    """Return a text on how ``backends`` differ from ``wanted_addresses``; empty if they match.
 
-    Wanted backends that are down are reported first, except the addresses in ``may_be_down``.
+    Wanted backends that are down are reported first, except ``addresses_allowed_down``.
     """
-    required = wanted - may_be_down
-    down = []
+    addresses_required_up = wanted_addresses - addresses_allowed_down
+    down_descriptions = []
     for backend in backends:
-        if backend.address in required and not backend.up:
+        if backend.address in addresses_required_up and not backend.up:
             reason = f" ({backend.reason})" if backend.reason else ""
-            down.append(backend.address + reason)
-    if down:
-        return f"down: {', '.join(down)}"
-    differences = wanted.symmetric_difference(backend.address for backend in backends)
-    if differences:
-        return f"differs in {', '.join(sorted(differences))}"
+            down_descriptions.append(backend.address + reason)
+    if down_descriptions:
+        return f"down: {', '.join(down_descriptions)}"
+    missing_or_extra_addresses = wanted_addresses.symmetric_difference(backend.address for backend in backends)
+    if missing_or_extra_addresses:
+        return f"differs in {', '.join(sorted(missing_or_extra_addresses))}"
     return ""
 
 
 def must_be_up(context: StepContext, balancers: Sequence[Balancer], master: Host) -> None:
     """Wait until each of ``balancers`` that is not down sends requests to ``master``."""
-    serving = [balancer for balancer in balancers if balancer.name not in context.balancers_down]
-    _on_each_balancer(context, serving, lambda balancer: must_serve(context, balancer, [master], exactly=False))
+    running_balancers = [balancer for balancer in balancers if balancer.name not in context.balancers_down]
+    _on_each_balancer(
+        context, running_balancers, lambda balancer: must_serve(context, balancer, [master], exactly=False)
+    )
 
 
 def _on_each_balancer(context: StepContext, balancers: Sequence[Balancer], work: Callable[[Balancer], None]) -> None:
-    """Call ``work`` for all ``balancers``; raises the first error of one that is not down."""
+    """Call ``work`` for all ``balancers``; ignore errors of those that are down, and raise the first other error."""
     by_name = {balancer.name: balancer for balancer in balancers}
 
     def work_on(name: str) -> None:
         with unless_down(context, by_name[name]):
             work(by_name[name])
 
-    results = run_each(by_name, work_on, at_once=_at_once(driver_of(context)))
+    results = run_each(by_name, work_on, at_once=_max_parallel_changes(driver_of(context)))
     for result in results.values():
         if isinstance(result, ScalerError):
             raise result
 
 
-class _Disabling(Enum):
+class _DisableOutcome(Enum):
     """The results of disabling a master in one load balancer."""
 
     DISABLED = auto()
@@ -301,19 +310,20 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
     """
     balancers = {balancer.name: balancer for balancer in serving_balancers(context)}
 
-    def try_to_disable(name: str) -> _Disabling:
+    def try_to_disable(name: str) -> _DisableOutcome:
         with unless_down(context, balancers[name]):
-            return _disable(context, balancers[name], master)
+            return _disable_in_balancer(context, balancers[name], master)
         # unless_down has swallowed the error of a load balancer that is down.
-        return _Disabling.NOT_NEEDED
+        return _DisableOutcome.NOT_NEEDED
 
-    results = run_each(balancers, try_to_disable, at_once=_at_once(driver_of(context)))
-    disabled_in = [balancers[name] for name, result in results.items() if result is _Disabling.DISABLED]
+    results = run_each(balancers, try_to_disable, at_once=_max_parallel_changes(driver_of(context)))
+    disabled_in = [balancers[name] for name, result in results.items() if result is _DisableOutcome.DISABLED]
+    has_other_backend_somewhere = bool(disabled_in)
     refusals = []
     for name, result in results.items():
         if isinstance(result, ScalerError):
             refusals.append(result.message)
-        elif result is _Disabling.ONLY_BACKEND and disabled_in:
+        elif result is _DisableOutcome.ONLY_BACKEND and has_other_backend_somewhere:
             refusals.append(f"{master.name} is the only backend of {name}")
     if refusals:
         enable(context, disabled_in, master)
@@ -321,30 +331,31 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
     return disabled_in
 
 
-def _disable(context: StepContext, balancer: Balancer, master: Host) -> _Disabling:
+def _disable_in_balancer(context: StepContext, balancer: Balancer, master: Host) -> _DisableOutcome:
     """Disable ``master`` in one load balancer, provided that another backend is up or can be enabled.
 
-    If none is up, raises StepError if another backend stays in the cluster, and returns ONLY_BACKEND if none stays.
+    Otherwise ``master`` stays enabled. That is an error (StepError), unless the plan removes all other backends or
+    there are none: then the result is ONLY_BACKEND.
     """
     driver = driver_of(context)
     lb_clients = clients(context)
     backends = driver.serving(lb_clients, balancer)
     addresses = {backend.address for backend in backends}
     if master.address not in addresses:
-        return _Disabling.NOT_NEEDED
-    another_is_up = _others_up(backends, master)
+        return _DisableOutcome.NOT_NEEDED
+    another_is_up = _is_another_backend_up(backends, master)
     if not another_is_up:
         another_is_up = _enable_others(context, balancer, master)
     if another_is_up:
         driver.set_aside(lb_clients, balancer, context.masters, master)
-        return _Disabling.DISABLED
+        return _DisableOutcome.DISABLED
     other_staying_addresses = addresses - {master.address} - _leaving_addresses(context)
     if other_staying_addresses:
         raise StepError(f"{balancer.name} has no master up but {master.name}, which stays in it")
-    return _Disabling.ONLY_BACKEND
+    return _DisableOutcome.ONLY_BACKEND
 
 
-def _others_up(backends: Sequence[Backend], master: Host) -> bool:
+def _is_another_backend_up(backends: Sequence[Backend], master: Host) -> bool:
     """Return whether a backend other than ``master`` is up."""
     return any(backend.up for backend in backends if backend.address != master.address)
 
@@ -362,7 +373,7 @@ def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bo
             driver.enable(lb_clients, balancer, [*ready, master], other)
 
     def are_all_down() -> bool:
-        return not _others_up(driver.serving(lb_clients, balancer), master)
+        return not _is_another_backend_up(driver.serving(lb_clients, balancer), master)
 
     stay_down = wait_while(context.clock, are_all_down, timeout=UP_SECONDS, every=0.5)
     return not stay_down
@@ -376,10 +387,10 @@ def enable(context: StepContext, balancers: Sequence[Balancer], master: Host) ->
 
 
 def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> None:
-    """Enable the ready masters that an earlier run left disabled in load balancers, ``excluding`` leaving ones.
+    """Enable the ready masters that an earlier run left disabled in load balancers.
 
-    Load balancers that do not answer, and masters that are not their backends, are skipped: if a later step needs them,
-    it reports the error.
+    ``excluding`` are the hosts that leave the cluster. Errors are ignored: a later step reports them if it needs that
+    load balancer or master.
     """
     driver = driver_of(context)
     lb_clients = clients(context)
@@ -388,19 +399,27 @@ def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> 
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
 
     def enable_in(name: str) -> None:
-        backends = driver.serving(lb_clients, balancers[name])
-        is_up_by_address = {backend.address: backend.up for backend in backends}
-        masters_to_enable = [master for master in ready_masters if not is_up_by_address.get(master.address)]
-        # Some drivers enable a master by writing the whole list of backends: the present ones, and that master.
-        listed_addresses = {backend.address for backend in backends}
-        listed_masters = [master for master in context.masters if master.address in listed_addresses]
-        for master in masters_to_enable:
-            if master not in listed_masters:
-                listed_masters.append(master)
-            with suppress(StepError):
-                driver.enable(lb_clients, balancers[name], listed_masters, master)
+        _enable_unless_up(context, lb_clients, balancers[name], ready_masters)
 
-    run_each(balancers, enable_in, at_once=_at_once(driver))
+    run_each(balancers, enable_in, at_once=_max_parallel_changes(driver))
+
+
+def _enable_unless_up(
+    context: StepContext, lb_clients: BalancerClients, balancer: Balancer, masters: Sequence[Host]
+) -> None:
+    """Try to enable each of ``masters`` that is not up in ``balancer``; a StepError skips only that master."""
+    driver = driver_of(context)
+    backends = driver.serving(lb_clients, balancer)
+    is_up_by_address = {backend.address: backend.up for backend in backends}
+    masters_to_enable = [master for master in masters if not is_up_by_address.get(master.address)]
+    # Some drivers enable a master by writing the whole list of backends: the present ones, and that master.
+    backend_addresses = {backend.address for backend in backends}
+    backend_masters = [master for master in context.masters if master.address in backend_addresses]
+    for master in masters_to_enable:
+        if master not in backend_masters:
+            backend_masters.append(master)
+        with suppress(StepError):
+            driver.enable(lb_clients, balancer, backend_masters, master)
 
 
 def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
@@ -426,7 +445,7 @@ def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
     context.masters[:] = hosts_except(context.masters, removed_names)
 
 
-def _at_once(driver: LoadBalancer) -> int:
+def _max_parallel_changes(driver: LoadBalancer) -> int:
     """Return how many load balancers are changed at once: only one if all clients share them."""
     runs_on_every_worker = driver.everywhere
     return FORKS if runs_on_every_worker else 1
