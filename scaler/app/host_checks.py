@@ -53,7 +53,7 @@ def affected_hosts(cluster: Cluster, plan: Plan) -> list[Host]:
     return [host for host in by_name.values() if host.name not in plan.dead]
 
 
-def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list[str]:
+def check_and_find_edited_balancers(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list[str]:
     """Check the hosts that ``plan`` affects; raise PreflightError if one of them cannot run its steps.
 
     Hosts named in ``checked`` are skipped. If no check fails, the other hosts are added to that set.
@@ -87,7 +87,7 @@ def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[Finding]:
     results = on_each(plan.hosts, lambda host: _check_host(ssh, cluster, plan, host, prepare=True))
     findings = []
     for result in results.values():
-        # must_pass reports the hosts that cannot be read.
+        # check_and_find_edited_balancers reports the hosts that cannot be read.
         if not isinstance(result, ScalerError):
             findings += [finding for finding in result.findings if finding.preparation]
     return findings

@@ -75,7 +75,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
     findings = _run_preflight(session, own)
-    warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.must_pass(findings)]
+    warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.warnings_or_raise(findings)]
     return preflight.with_preparation(session, plan, findings).model_copy(update={"warnings": tuple(warnings)})
 
 

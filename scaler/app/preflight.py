@@ -265,7 +265,7 @@ def _glibc_of_runtime(session: Session, host: Host, becomes: Group) -> dict[str,
     return glibc_by_component
 
 
-def must_pass(findings: Sequence[Finding]) -> list[str]:
+def warnings_or_raise(findings: Sequence[Finding]) -> list[str]:
     """Return the warnings in ``findings``; raise PreflightError if a host fails preflight."""
     if any(not finding.warning for finding in findings):
         raise PreflightError(preflight.as_text(findings), hint=NEXT_STEP)

@@ -64,7 +64,7 @@ class Session(Runner):
     scratch: Path
     stable_at: float = float("-inf")
     # The names of the hosts that were checked for an earlier plan, or that are down or have yet to boot.
-    checked: set[str] = field(default_factory=set)
+    exempt_from_checks: set[str] = field(default_factory=set)
     # The machine ID of each host that preflight has probed.
     machine_ids: dict[str, str] = field(default_factory=dict)
     # The probed hosts that may have a node of this cluster installed.
@@ -150,7 +150,7 @@ class Session(Runner):
         """Return the certificate (PEM) that a server presents in the TLS handshake."""
         return tls.fetch_certificate(self.routes.to(address, port), port)
 
-    def own_members(self) -> set[int]:
+    def member_ids_added_by_scaler(self) -> set[int]:
         """Return the IDs of the members of etcd that runs of scaler added, according to their journals.
 
         A run records the peer URL before it adds a member, and the hexadecimal ID afterwards.
@@ -204,7 +204,7 @@ class Session(Runner):
             snapshots=state_dir() / self.cluster.name / "snapshots",
             etcd=etcd,
             masters=masters,
-            own_members=self.own_members(),
+            own_members=self.member_ids_added_by_scaler(),
             answered=self.ssh.answered,
             balancers_down=self.balancers_down,
             preflight=self.preflight,
@@ -255,7 +255,7 @@ class Session(Runner):
         _must_be_current(self.cluster)
         # An unfinished move to another API endpoint blocks some changes.
         if moves.could_block(plan):
-            moves.must_not_block(self.context(plan), self.ssh, self.checked)
+            moves.must_not_block(self.context(plan), self.ssh, self.exempt_from_checks)
         addresses.must_be_known(addresses.needed_by(plan, self.cluster))
         hooks.check_programs(plan, self.cluster)
         inventory_steps.check_removals(plan, self.cluster)
@@ -267,8 +267,10 @@ class Session(Runner):
         # Nothing runs on a load balancer that is down, so it needs no check, unless the host has another role.
         names_with_other_role = {host.name for host in (*self.cluster.masters, *self.cluster.etcd, *plan.hosts)}
         unused_balancers = self.balancers_down.keys() - names_with_other_role
-        self.checked |= unused_balancers
-        edited_balancers = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
+        self.exempt_from_checks |= unused_balancers
+        edited_balancers = host_checks.check_and_find_edited_balancers(
+            self.ssh, self.cluster, plan, self.exempt_from_checks
+        )
         if edited_balancers:
             balancer_files.must_be_kept(self.context(plan), self.ssh, edited_balancers)
 

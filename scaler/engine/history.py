@@ -241,7 +241,7 @@ class Run:
         """Return the hosts that the run left incomplete: not all steps succeeded, and not all were undone.
 
         For a failed run, hosts on which no step was started are left out, if its journal is complete. Only the steps of
-        this run count; for those of the earlier runs that it continued, see ``Chains``.
+        this run count; for those of the earlier runs that it continued, see ``OpenRunTracker``.
         """
         if self.plan is None or self.running or self.is_rollback:
             return set()
@@ -408,7 +408,7 @@ def find(all_runs: Sequence[Run], name: str) -> Run:
     raise InputError(f"there is no run {name}", hint="list the runs: scaler runs list")
 
 
-class Chains:
+class OpenRunTracker:
     """Follow the runs of a cluster, oldest first, and track each host's open runs: those that left it incomplete."""
 
     def __init__(self, all_runs: Iterable[Run] = ()) -> None:
@@ -464,9 +464,9 @@ class Chains:
             self.open_runs_by_host[host] = open_runs
 
 
-def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
+def open_runs_by_host(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
     """Return, by host, the runs that left it incomplete, oldest first; a host without such runs is left out."""
-    return Chains(all_runs).open_runs_by_host
+    return OpenRunTracker(all_runs).open_runs_by_host
 
 
 def _update_open_runs(open_runs: list[Run], run: Run, plan: AnyPlan, host: str, *, is_in_plan: bool) -> None:
@@ -647,7 +647,7 @@ class EarlierRuns:
         # A host that runs by now is not powered on again, so the lack of that step means nothing.
         return any(not has_tag(step, "powers-on") for step in unplanned)
 
-    def restore_into(self, context: RunContext) -> None:
+    def copy_names_and_facts_to(self, context: RunContext) -> None:
         """Give the new run's ``context`` the names of the runs that it continues, and the facts that they recorded."""
         context.earlier = self.names_by_host()
         for run in self.all_runs():
@@ -663,7 +663,7 @@ def earlier_runs(plan: AnyPlan, earlier: Iterable[Run]) -> EarlierRuns:
     plan_hosts = {host.name for host in plan.hosts}
     continued_runs = {}
     planned_steps = {}
-    for host, incomplete_runs in chains(earlier).items():
+    for host, incomplete_runs in open_runs_by_host(earlier).items():
         if host not in plan_hosts:
             continue
         planned_steps[host] = [spec.step for spec in plan.steps if host in spec.hosts]
@@ -686,7 +686,7 @@ class History:
     def __init__(self, all_runs: Sequence[Run]) -> None:
         self.runs = {run.name: run for run in all_runs}
         # A run is open on a host that it left incomplete, until a later run closes it: finishes, undoes or abandons it.
-        tracker = Chains(all_runs)
+        tracker = OpenRunTracker(all_runs)
         self._open_runs_by_host = tracker.open_runs_by_host
         self._closing_run_by_run_and_host = tracker.closing_run_by_run_and_host
         self._open_run_host_pairs: set[tuple[str, str]] = set()

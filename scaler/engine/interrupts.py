@@ -18,7 +18,7 @@ class Interrupts:
     """Count the signals; they interrupt only ``abortable`` code, so that locks are always released."""
 
     def __init__(self) -> None:
-        self.count = 0
+        self.signal_count = 0
         self._abortable = False
         self._on_first_signal: Callable[[], None] = lambda: None
 
@@ -52,8 +52,8 @@ class Interrupts:
 
     def on_signal(self) -> None:
         """Count one signal: the first one requests a stop, and any later one aborts the code that allows it."""
-        self.count += 1
-        if self.count == 1:
+        self.signal_count += 1
+        if self.signal_count == 1:
             self._on_first_signal()
         elif self._abortable:
             raise KeyboardInterrupt

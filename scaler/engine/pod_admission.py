@@ -48,7 +48,7 @@ def predict(session: Connected, plan: AnyPlan) -> str:
     return _try_all(plan, needed, lambda pods: admission.predict(namespace, pods), will_run=False)
 
 
-def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
+def try_test_pods(session: Connected, plan: AnyPlan, run: str) -> str:
     """Raise PreflightError if the cluster refuses the test pods that ``plan`` needs.
 
     The pods are tried in a scratch namespace. Returns the warning from its clean-up; empty if there is none.

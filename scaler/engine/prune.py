@@ -6,7 +6,7 @@ from collections import defaultdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.engine.history import Chains, History
+from scaler.engine.history import History, OpenRunTracker
 from scaler.errors import ScalerError
 from scaler.gateways.local.files import fsync_directory
 
@@ -102,7 +102,7 @@ def _related(all_runs: Sequence[Run]) -> dict[str, set[str]]:
     without the earlier one, a rollback of the later one would leave its changes behind.
     """
     related: dict[str, set[str]] = defaultdict(set)
-    chains = Chains()
+    chains = OpenRunTracker()
     for run in all_runs:
         earlier_names = chains.add(run)
         if run.plan:

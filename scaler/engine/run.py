@@ -102,7 +102,7 @@ class Engine:
             self._route_messages(step="", names=())
             try:
                 for spec in plan.steps:
-                    if self.interrupts.count > 0:
+                    if self.interrupts.signal_count > 0:
                         raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
                     may_continue = self._run_step(plan, spec)
                     if not may_continue:
@@ -122,7 +122,7 @@ class Engine:
         self._why_irreversible_by_host = dict(keeps)
         with self._reporting_start_and_errors(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:
-                if self.interrupts.count > 0:
+                if self.interrupts.signal_count > 0:
                     raise AbortedError(f"stopped before {host.name}, in run {self._run}")
                 self._check_clock()
                 self._undo(host)

@@ -117,12 +117,12 @@ class Runner(Protocol):
         self.check(plan)
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
-        admission_warning = pod_admission.must_admit(self, plan, run)
+        admission_warning = pod_admission.try_test_pods(self, plan, run)
         context.warn(admission_warning)
         changes_cloud_pools = plan.of_pools
         past_runs = [] if changes_cloud_pools else history.runs(self.name)
         continued_runs = history.earlier_runs(plan, past_runs)
-        continued_runs.restore_into(context)
+        continued_runs.copy_names_and_facts_to(context)
         run_all_steps = Engine.run
         return self.run_with_journal(plan, run, context, observers, run_all_steps, continued_runs)
 

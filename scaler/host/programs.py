@@ -54,7 +54,7 @@ def exit_on(error: str) -> None:
         raise SystemExit(" ".join(error.splitlines()))
 
 
-def must_run(*argv: str) -> None:
+def run_checked(*argv: str) -> None:
     """Run a program, and end the operation if it fails."""
     exit_on(error_of(run(argv)))
 

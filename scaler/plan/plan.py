@@ -232,9 +232,9 @@ class AnyPlan(AliasedValue):
         del name
         return False
 
-    def removes_all(self, *names: str) -> bool:
-        """Return whether all of the plan's hosts ``names`` leave the cluster."""
-        return bool(self.removes_from) and set(self.joins).isdisjoint(names)
+    def is_leaving(self, name: str) -> bool:
+        """Return whether the plan's host ``name`` leaves the cluster."""
+        return bool(self.removes_from) and name not in self.joins
 
     @property
     def empty(self) -> bool:

@@ -138,7 +138,7 @@ def failures_on(hosts: Iterable[Host], work: Callable[[Host], None]) -> Failures
     return {name: error.with_hint for name, error in errors.items() if error}
 
 
-def must_run(context: StepContext, host: Host, argv: Sequence[str], *, failed: str, timeout: float = 60) -> str:
+def run_checked(context: StepContext, host: Host, argv: Sequence[str], *, failed: str, timeout: float = 60) -> str:
     """Run a command on ``host`` and return its output; raises StepError with ``failed`` and the command's error."""
     result = context.ssh.run(host, argv, timeout=timeout)
     if result.status != 0:

@@ -48,7 +48,7 @@ def start(context: StepContext, hosts: Sequence[Host], list_files: ListFiles, *,
             if error:
                 context.warn(f"binaries and images were not sent ahead: {error.with_hint}")
 
-    names_with_transfer = set(context[SEND_LOCKS])
+    names_with_transfer = context[SEND_LOCKS].keys()
     hosts_without_transfer = [host for host in hosts if host.name not in names_with_transfer]
     for arch, targets in _group_by_arch(context, hosts_without_transfer).items():
         lock_descriptor, lock_path = tempfile.mkstemp(prefix="sending-", dir=context.scratch)

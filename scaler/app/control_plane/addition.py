@@ -75,7 +75,7 @@ def inspect(
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
     leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
     with Threads(3) as pool:
-        members_added_by_scaler = session.own_members()
+        members_added_by_scaler = session.member_ids_added_by_scaler()
         etcd_task = pool.submit(
             etcd_health.wait_until_stable,
             session.etcd,
@@ -188,7 +188,7 @@ def _inspect_cluster(
     rejoin_finder = _find_rejoins(session, state, addition)
     findings = _drop_expected_findings(preflight_findings + rejoin_finder.findings, serving_names)
     warnings += [*build.warnings, *network.warnings]
-    warnings += preflight.must_pass(findings)
+    warnings += preflight.warnings_or_raise(findings)
     warnings += running_hosts.check(addition)
 
     inherited_settings = _inherited_settings(network, running_hosts)
@@ -254,7 +254,7 @@ def _read_state(session: Session, becomes: Group) -> ClusterState:
         return kube.inspect(session.kube)
     except UnreachableError:
         context = session.context_for_planning(ADD_COMMANDS[becomes])
-        balancer_checks.explain_outage(context)
+        balancer_checks.raise_if_balancers_cause_outage(context)
         raise
 
 

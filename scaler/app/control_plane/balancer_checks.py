@@ -29,7 +29,7 @@ def as_preflight_error() -> Iterator[None]:
         raise PreflightError(e.message, hint=f"{e.hint or 'repair it first'}; nothing was changed") from e
 
 
-def explain_outage(context: StepContext) -> None:
+def raise_if_balancers_cause_outage(context: StepContext) -> None:
     """Raise an error that names the load balancers, if they are the reason why the API does not answer."""
     if not driver_of(context).everywhere:
         try:

@@ -10,7 +10,7 @@ from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.ssh import on_each
 from scaler.preflight import NEXT_STEP
-from scaler.steps.load_balancers.backends import clients, playbook_runner, reachable_balancers
+from scaler.steps.load_balancers.backends import driver_clients, playbook_runner, reachable_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -43,7 +43,7 @@ def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
     sampled_workers = cluster.workers[:_SAMPLED_WORKERS]
     candidates = (*sampled_workers, *cluster.masters, *cluster.loadbalancers)
     balancer_hosts = {host.name: host for host in candidates if host.name in reachable_names}
-    cluster_with_new_masters = clients(context).cluster
+    cluster_with_new_masters = driver_clients(context).cluster
     # Unlike ``context.ssh``, ``ssh`` does not retry: a host that does not answer is left to the steps.
     clients_without_retries = lb.BalancerClients(
         cluster=cluster_with_new_masters, ssh=ssh, play=playbook_runner(context), ca=""

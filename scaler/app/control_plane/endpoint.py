@@ -160,7 +160,7 @@ def _master_at(cluster: Cluster, server: str, leaving: Sequence[Host]) -> str:
 
 def _of_incomplete_runs(cluster: Cluster, leaving: Sequence[Host]) -> Iterator[EndpointMove]:
     """Yield the moves of runs that this one continues: a rollback needs their old values."""
-    by_host = history.chains(history.runs(cluster.name))
+    by_host = history.open_runs_by_host(history.runs(cluster.name))
     for host in leaving:
         for run in by_host.get(host.name, ()):
             if isinstance(run.plan, Plan):

@@ -33,7 +33,7 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
     incomplete = _find_incomplete(settings, nodes)
     finder = RejoinFinder(session, state, as_masters=True)
     finder.inspect(hosts, without_role=incomplete)
-    warnings = preflight.must_pass(finder.findings)
+    warnings = preflight.warnings_or_raise(finder.findings)
     to_repair = [host for host in hosts if host.name in finder.rejoins]
     _must_have_nodes(state, [host for host in hosts if host not in to_repair])
     if not to_repair:
@@ -54,7 +54,7 @@ def add_to_plan(session: Session, plan: Plan, hosts: Sequence[Host], progress: C
         warnings += [f"{name}: its Node gets {', '.join(marks.words)}" for name in without_role]
 
     existing = networks.inspect_hosts(session, state, to_repair).existing_nodes
-    join_steps = add_node.join_steps(list(rejoins), rejoins=rejoins, network=existing.needs_join_step)
+    join_steps = add_node.join_steps(list(rejoins), rejoins=rejoins, with_cni_step=existing.needs_join_step)
     # The plan's last step stays last: it verifies the membership, of which the Nodes are a part.
     steps = (*plan.steps[:-1], *join_steps, *plan.steps[-1:])
     return plan.model_copy(

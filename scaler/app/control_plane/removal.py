@@ -90,7 +90,7 @@ def inspect(
             state = kube.inspect(remaining.kube)
         except UnreachableError:
             if not dead or joining or absent or voting != {host.name for host in hosts} or _api_answers(remaining):
-                balancer_checks.explain_outage(remaining.context_for_planning(REMOVE_COMMANDS[group]))
+                balancer_checks.raise_if_balancers_cause_outage(remaining.context_for_planning(REMOVE_COMMANDS[group]))
                 raise
             return _without_api(session, etcd, hosts, group)
         staying = [master for master in cluster.masters if master not in hosts]
@@ -194,9 +194,9 @@ def without(session: Session, hosts: Sequence[Host]) -> Session:
 @contextmanager
 def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group, timeout: float) -> Iterator[EtcdState]:
     """Yield the state of etcd once it is healthy; the block runs while scaler waits to see that it stays so."""
-    state = _wait_for_etcd(session, hosts, group, hold=0, timeout=timeout)
+    state = _wait_for_etcd(session, hosts, group, min_stable_seconds=0, timeout=timeout)
     with Threads(1) as pool:
-        held = pool.submit(_wait_for_etcd, session, hosts, group, hold=etcd_health.HOLD_SECONDS)
+        held = pool.submit(_wait_for_etcd, session, hosts, group, min_stable_seconds=etcd_health.HOLD_SECONDS)
         try:
             yield state
         except ScalerError:
@@ -207,13 +207,23 @@ def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group, timeout:
 
 
 def _wait_for_etcd(
-    session: Session, hosts: Sequence[Host], group: Group, *, hold: float, timeout: float = etcd_health.TIMEOUT_SECONDS
+    session: Session,
+    hosts: Sequence[Host],
+    group: Group,
+    *,
+    min_stable_seconds: float,
+    timeout: float = etcd_health.TIMEOUT_SECONDS,
 ) -> EtcdState:
-    """Wait until etcd is stable for ``hold`` seconds, apart from the members that are removed; return its state."""
+    """Wait until etcd is stable for ``min_stable_seconds``, apart from the leaving members; return its state."""
     going = [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.own_etcd else []
     try:
         return etcd_health.wait_until_stable(
-            session.etcd, session.clock, session.own_members(), hold=hold, leaving_urls=going, timeout=timeout
+            session.etcd,
+            session.clock,
+            session.member_ids_added_by_scaler(),
+            min_stable_seconds=min_stable_seconds,
+            leaving_urls=going,
+            timeout=timeout,
         )
     except etcd_health.UnstableError as e:
         if e.reason not in {etcd_health.Reason.UNKNOWN, etcd_health.Reason.NO_QUORUM}:
@@ -232,7 +242,7 @@ def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], sessi
     members = {host.name: etcd.at(etcd_health.peer_url(host)) for host in hosts}
     called = {member.called: name for name, member in members.items() if member}
     every = [
-        *etcd_health.quorum_members(etcd, session.own_members()),
+        *etcd_health.quorum_members(etcd, session.member_ids_added_by_scaler()),
         *(quorum.MemberHealth(host.name) for host in new),
     ]
     order, refusal = quorum.order_removals(every, list(called))

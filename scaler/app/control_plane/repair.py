@@ -40,7 +40,7 @@ def plan_repair(session: Session, group: Group, hosts: Sequence[Host], progress:
     addresses.must_be_known(cluster.control_plane.values())
 
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
-    etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members())
+    etcd_health.wait_until_stable(session.etcd, session.clock, session.member_ids_added_by_scaler())
     context = session.context_for_planning(change)
     unready = _find_unready_api_servers(context)
     with balancer_checks.as_preflight_error():

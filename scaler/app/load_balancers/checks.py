@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app import addresses
 from scaler.app.new_hosts import choose
-from scaler.app.preflight import must_pass, system_findings
+from scaler.app.preflight import system_findings, warnings_or_raise
 from scaler.drivers import lb
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts import balancer_host
@@ -41,14 +41,14 @@ def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Call
     findings: list[Finding] = []
     for host in hosts:
         findings += _check_host(session, target, plan, host, facts[host.name])
-    warnings = must_pass(findings)
+    warnings = warnings_or_raise(findings)
     to_prepare = preparations(findings)
     if target.settings.vip:
         _check_vip(session, target, hosts, facts)
 
     ready_hosts = [host for host in hosts if host.name not in to_prepare]
     refusals = validate_balancers(session.context(plan), target, ready_hosts)
-    must_pass([Finding(check="balancer", host=name, message=why) for name, why in refusals.items()])
+    warnings_or_raise([Finding(check="balancer", host=name, message=why) for name, why in refusals.items()])
     for name in to_prepare:
         _add_recheck(session, target, plan, plan.host(name))
 
@@ -84,7 +84,7 @@ def read_hosts(session: Session, target: Cluster, plan: Plan) -> dict[str, Balan
     remaining = {name: result for name, result in results.items() if name not in session.balancers_down}
     errors = {name: result for name, result in remaining.items() if isinstance(result, ScalerError)}
     # Load balancers that are down fail the check only if no other one remains.
-    must_pass(system_findings(errors if remaining else session.balancers_down))
+    warnings_or_raise(system_findings(errors if remaining else session.balancers_down))
     return {name: result for name, result in remaining.items() if not isinstance(result, ScalerError)}
 
 

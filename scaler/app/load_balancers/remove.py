@@ -19,7 +19,7 @@ from scaler.plan.recipes import load_balancers, member_lists
 from scaler.plan.refused import must_be_possible
 from scaler.preflight.balancers import BY_HAND, why_foreign
 from scaler.steps.base import hosts_except
-from scaler.steps.load_balancers.backends import clients, driver_of
+from scaler.steps.load_balancers.backends import driver_clients, driver_of
 from scaler.steps.load_balancers.install import validate_balancers
 from scaler.steps.load_balancers.takeover import must_have_no_clients
 
@@ -104,7 +104,7 @@ def _check_remaining(session: Session, target: Cluster, plan: Plan) -> bool:
     facts, context = read_hosts(session, target, plan), session.context(plan)
     hosts, vip = hosts_except(target.loadbalancers, session.balancers_down), target.settings.vip
     for host in hosts:
-        why = driver_of(context).probe(clients(context), lb.Balancer(host.name, host))
+        why = driver_of(context).probe(driver_clients(context), lb.Balancer(host.name, host))
         if why or (vip and facts[host.name].installed and "keepalived" not in facts[host.name].running):
             raise PreflightError(
                 f"{host.name} cannot take over the clients: {why or 'Keepalived does not run there'}",

@@ -175,7 +175,7 @@ def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> Step
     if run.is_copy and isinstance(plan, Plan):
         plan = copies.from_inventory(session, plan)
     context = session.context(plan, run.name)
-    before.restore_into(context)
+    before.copy_names_and_facts_to(context)
     for fact in run.facts:
         context.recall(fact)
     return context

@@ -104,7 +104,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
 def _postpone_preflight(session: Session, to_boot: frozenset[str]) -> None:
     """Let a step run the preflight of the hosts named in ``to_boot``, once they have booted."""
     # The checks before the run skip the hosts that count as checked.
-    session.checked |= to_boot
+    session.exempt_from_checks |= to_boot
     session.preflight = partial(_examine_after_boot, session)
 
 

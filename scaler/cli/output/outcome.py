@@ -31,8 +31,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
     failed = outcome.failed if outcome else {}
     partly_changed = outcome.left if outcome else {}
     seconds = outcome.seconds if outcome else {}
-    # A plan that removes hosts removes all of its hosts, except the replacing ones in ``joins``.
-    removed = [name for name in succeeded if plan.removes_from and name not in plan.joins]
+    removed = [name for name in succeeded if plan.is_leaving(name)]
     not_removed = [name for name in succeeded if name not in removed]
     result = {
         "plan": plan.to_json(),

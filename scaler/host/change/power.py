@@ -9,7 +9,7 @@ import subprocess
 
 from scaler.host.change import files
 from scaler.host.common import Json, read_text
-from scaler.host.programs import error_of, exit_on, must_run, systemctl, use_locale_of_login
+from scaler.host.programs import error_of, exit_on, run_checked, systemctl, use_locale_of_login
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 LOG = "/var/log/scaler-reboot.log"
@@ -65,4 +65,4 @@ def reboot(boot_id: str) -> None:
 
 
 def shut_down() -> None:
-    must_run("systemctl", "poweroff")
+    run_checked("systemctl", "poweroff")

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import List
 
 from scaler.host.change import files
-from scaler.host.programs import must_run, run
+from scaler.host.programs import run, run_checked
 
 # The previous ARP settings, one per line. The reset of a host does not delete this file.
 SAVED = "/run/scaler-vip"
@@ -23,7 +23,7 @@ def hold(vip: str, interface: str) -> None:
         files.write(SAVED, b"".join(previous))
     for name, value in _SILENT_ARP:
         Path(INTERFACES, interface, name).write_text(value + "\n")
-    must_run("ip", "address", "replace", vip + "/32", "dev", "lo")
+    run_checked("ip", "address", "replace", vip + "/32", "dev", "lo")
 
 
 def release(vip: str, interface: str) -> None:
@@ -39,7 +39,7 @@ def release(vip: str, interface: str) -> None:
 def add_to_loopback(vip: str, seconds: int) -> None:
     """Add ``vip`` to the loopback interface, where it expires after ``seconds``."""
     lifetime = ["valid_lft", str(seconds), "preferred_lft", str(seconds)]
-    must_run("ip", "address", "replace", vip + "/32", "dev", "lo", *lifetime)
+    run_checked("ip", "address", "replace", vip + "/32", "dev", "lo", *lifetime)
 
 
 def delete_from_loopback(vip: str) -> None:
@@ -49,13 +49,13 @@ def delete_from_loopback(vip: str) -> None:
 def start_forwarding(vip: str, port: int, holder: str) -> None:
     """Forward the packets of unknown connections to the address of the VIP's former ``holder``."""
     if not _try_iptables("-N", _CHAIN):
-        must_run(*_TABLE, "-F", _CHAIN)
+        run_checked(*_TABLE, "-F", _CHAIN)
     # Packets of this host's own connections have a socket here, so they are not forwarded.
-    must_run(*_TABLE, "-A", _CHAIN, "-m", "socket", "-j", "RETURN")
-    must_run(*_TABLE, "-A", _CHAIN, "-j", "TEE", "--gateway", holder)
-    must_run(*_TABLE, "-A", _CHAIN, "-j", "DROP")
+    run_checked(*_TABLE, "-A", _CHAIN, "-m", "socket", "-j", "RETURN")
+    run_checked(*_TABLE, "-A", _CHAIN, "-j", "TEE", "--gateway", holder)
+    run_checked(*_TABLE, "-A", _CHAIN, "-j", "DROP")
     if not _try_iptables("-C", *_jump(vip, port)):
-        must_run(*_TABLE, "-I", *_jump(vip, port))
+        run_checked(*_TABLE, "-I", *_jump(vip, port))
 
 
 def stop_forwarding(vip: str, port: int) -> None:
@@ -63,8 +63,8 @@ def stop_forwarding(vip: str, port: int) -> None:
     if not _try_iptables("-S", _CHAIN):
         return
     _try_iptables("-D", *_jump(vip, port))
-    must_run(*_TABLE, "-F", _CHAIN)
-    must_run(*_TABLE, "-X", _CHAIN)
+    run_checked(*_TABLE, "-F", _CHAIN)
+    run_checked(*_TABLE, "-X", _CHAIN)
 
 
 def _jump(vip: str, port: int) -> List[str]:

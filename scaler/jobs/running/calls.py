@@ -55,7 +55,7 @@ class ForwardedInterrupts(Interrupts):
 
     def on_signal(self) -> None:
         """Handle one signal."""
-        self.count += 1
+        self.signal_count += 1
         self._commands.stop()
 
 
@@ -128,7 +128,7 @@ def call(run: JobRun, argv: Sequence[str]) -> CommandResult:
         argv = (*argv, "--commit")
     targets = run.relative_size.targets() if run.relative_size else []
     while True:
-        if run.interrupts.count:
+        if run.interrupts.signal_count:
             raise AbortedError(f"stopped before scaler {argv[0]}")
         began = run.clock.monotonic()
         if began >= run.deadline:
@@ -163,7 +163,7 @@ def _wait_for_lock(run: JobRun, refused: CommandRecord) -> None:
     held_locally = lock.inspect(run.cluster) is not None
     wait_while(
         run.clock,
-        lambda: not run.interrupts.count and (not held_locally or lock.inspect(run.cluster) is not None),
+        lambda: not run.interrupts.signal_count and (not held_locally or lock.inspect(run.cluster) is not None),
         timeout=Exact(min(LEASE_SECONDS, run.lock_deadline - now)),
         every=1.0,
     )

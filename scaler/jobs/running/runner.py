@@ -271,7 +271,13 @@ def _run_with_retries(run: JobRun) -> None:
     failure = run.named.job.on_failure
     tries = failure.retry
     error = _try_once(run)
-    while error is not None and tries and error.exit_code not in _FINAL and not run.interrupts.count and not run.late:
+    while (
+        error is not None
+        and tries
+        and error.exit_code not in _FINAL
+        and not run.interrupts.signal_count
+        and not run.late
+    ):
         tries -= 1
         run.say(f"{error.message}; retrying in {as_text(failure.after)}")
         if not _wait_for_retry(run, failure.after):
@@ -288,7 +294,7 @@ def _run_with_retries(run: JobRun) -> None:
         error = next_error
     if error is None:
         return
-    if failure.then == "roll-back" and not run.interrupts.count:
+    if failure.then == "roll-back" and not run.interrupts.signal_count:
         _roll_back(run, error)
     raise error
 
@@ -326,7 +332,7 @@ def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
             run.health, run.health_is_current = job_guards.health(data), True
         except ValueError as e:
             return ScalerError(f"cannot read cluster status: {e}")
-    if run.interrupts.count:
+    if run.interrupts.signal_count:
         return AbortedError(f"interrupted: {result.message or 'the command had ended'}")
     if result.late:
         return ScalerError(
@@ -373,4 +379,4 @@ def _wait_for_retry(run: JobRun, seconds: float) -> bool:
     """Wait before a retry. Return False if there is no time for it, or if the job was interrupted."""
     if run.clock.monotonic() + seconds >= run.deadline:
         return False
-    return wait_while(run.clock, lambda: not run.interrupts.count, timeout=Exact(seconds), every=1.0)
+    return wait_while(run.clock, lambda: not run.interrupts.signal_count, timeout=Exact(seconds), every=1.0)

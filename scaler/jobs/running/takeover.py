@@ -114,7 +114,7 @@ def wait_for_earlier_job(run: JobRun) -> bool:
         seconds, run.lock_deadline = min(seconds, job.wait_lock), now + job.wait_lock
     wait_while(
         run.clock,
-        lambda: not run.interrupts.count and any(is_open(each.path) for each in earlier),
+        lambda: not run.interrupts.signal_count and any(is_open(each.path) for each in earlier),
         timeout=Exact(seconds),
         every=1.0,
     )

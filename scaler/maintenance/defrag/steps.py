@@ -151,7 +151,7 @@ class DisarmAlarm(FixedDescription, NoUndo):
                 raise StepError(
                     f"etcd is still full and takes no writes: {fill}", hint=f"{MORE_SPACE}; then: scaler defrag"
                 )
-            if health.is_full(size, quota):
+            if health.is_nearly_full(size, quota):
                 advice = "remove this learner, which cannot be defragmented" if member.learner else MORE_SPACE
                 context.warn(f"etcd will soon be full again: {fill}; {advice}")
         context.etcd.disarm()

@@ -94,7 +94,7 @@ def _plan(
     state = kube.inspect(session.kube)
     hosts = [host for host in wanted if host.name not in done]
     progress("reading " + host_list(host.name for host in hosts))
-    found = checks.inspect(session, state, hosts, history.chains(runs), request)
+    found = checks.inspect(session, state, hosts, history.open_runs_by_host(runs), request)
     how = request.reboots.model_copy(update={"boot_ids": found.boot_ids})
     nodes = {name: node for name in found.names if (node := state.node(name))}
     ready = {name for name, node in nodes.items() if node.ready} - found.rebooted

@@ -71,7 +71,7 @@ def service_steps(
         *together(first, *only_if(replaces, "restored_objects_moved")),
         *together(first, *only_if(has_calico and (lost or from_file), "etcd_clients_updated")),
         *together(first, *only_if(replaces, "nodes_reconnected")),
-        *add_node.join_steps(nodes, network=network),
+        *add_node.join_steps(nodes, with_cni_step=network),
         *together(first, "restore_verified"),
         *together(restore.serving, "restore_finished"),
     )

@@ -96,7 +96,7 @@ def _choose(
         findings = [] if begun else preflight.inspect(session, [host], NO_CLUSTER, ca=b"", endpoints=(), becomes=group)
         try:
             # The check "network" compares a host with a running cluster.
-            return host, preflight.must_pass([each for each in findings if each.check != "network"])
+            return host, preflight.warnings_or_raise([each for each in findings if each.check != "network"])
         except PreflightError as e:
             refusals.append(e.message)
     raise PreflightError(

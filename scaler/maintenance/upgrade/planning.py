@@ -84,7 +84,7 @@ def prepare(session: Session, request: UpgradeRequest, *, progress: Progress) ->
 class _Planner:
     def __init__(self, session: Session, request: UpgradeRequest, progress: Progress) -> None:
         self.session, self.cluster, self.request, self.progress = session, session.cluster, request, progress
-        self.state, self.chains = kube.inspect(session.kube), history.chains(session.all_runs())
+        self.state, self.chains = kube.inspect(session.kube), history.open_runs_by_host(session.all_runs())
         cluster = self.cluster
         workers = [h for h in cluster.working(request.pool) if request.workers is None or h.name in request.workers]
         self.nodes = {host.name for host in (*cluster.masters, *workers)}

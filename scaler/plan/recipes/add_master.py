@@ -124,7 +124,7 @@ def _node_steps(
     if build is None:
         return ()
     return add_node.join_steps(
-        targets.joining_as_nodes, build, rejoins=rejoins, network=with_cni_step, verified=targets.masters
+        targets.joining_as_nodes, build, rejoins=rejoins, with_cni_step=with_cni_step, names_to_verify=targets.masters
     )
 
 

@@ -50,14 +50,14 @@ def join_steps(
     names: Sequence[str],
     build: NodeBuild = BUILD_FROM_TEMPLATES,
     *,
-    network: bool,
+    with_cni_step: bool,
     rejoins: Mapping[str, Rejoin] = NO_REJOINS,
-    verified: Sequence[str] = (),
+    names_to_verify: Sequence[str] = (),
     to_boot: Container[str] = (),
 ) -> tuple[StepSpec, ...]:
-    """Return the steps by which the hosts ``names`` become nodes; ``network`` adds the step of the CNI.
+    """Return the steps by which the hosts ``names`` become nodes; ``with_cni_step`` adds the CNI step.
 
-    The smoke tests run on ``verified``, by default on ``names``. The hosts in ``to_boot`` could not be
+    The smoke tests run on ``names_to_verify``, by default on ``names``. The hosts in ``to_boot`` could not be
     inspected and may still have the pod network of an earlier Node, so their pod network is reset.
     """
     # A host that rejoins still has a node installed. If it keeps its files, its kubelet is only restarted.
@@ -78,10 +78,10 @@ def join_steps(
     steps += together(to_install, install_step, "kubelet_joined")
     steps += together(to_restart, "kubelet_restarted")
     steps += together(rejoining, "daemon_pods_deleted")
-    if network:
+    if with_cni_step:
         steps += together(names, "network_joined")
     steps += together(to_reset, "pod_network_reset")
-    to_verify = verified or names
+    to_verify = names_to_verify or names
     steps += together(to_verify, "join_verified")
     steps += together(names, "nodes_opened")
     return steps
@@ -173,7 +173,12 @@ def plan(
         steps += together(booting, "hosts_powered_on")
         steps += together(joining, "preflight_passed")
     steps += join_steps(
-        joining, build, rejoins=rejoins, network=existing.needs_join_step, verified=names_to_add, to_boot=to_boot
+        joining,
+        build,
+        rejoins=rejoins,
+        with_cni_step=existing.needs_join_step,
+        names_to_verify=names_to_add,
+        to_boot=to_boot,
     )
     steps += together(names_to_add, "inventory_written")
 

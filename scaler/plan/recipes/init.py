@@ -35,7 +35,7 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
         *together(member, *only_if(not cluster.own_etcd, "etcd_installed")),
         *together(master, "master_installed", "balancers_updated", "api_answers", "cluster_objects"),
         *together(master, *only_if(cluster.settings.network_manifests, "network_applied")),
-        *add_node.join_steps(master, network=network),
+        *add_node.join_steps(master, with_cni_step=network),
     )
     return Plan(
         change="init",

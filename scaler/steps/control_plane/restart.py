@@ -39,14 +39,6 @@ if TYPE_CHECKING:
 MEMBER_SECONDS = 120.0
 
 
-@dataclass(frozen=True)
-class _StopCheck:
-    """The result of checking once whether a host may stop."""
-
-    refusal: may_stop.StopRefusal | None
-    leads_other_members: bool = False
-
-
 @dataclass
 class HostRestart:
     """One restart on a host of the control plane.
@@ -78,40 +70,30 @@ class HostRestart:
         return self.finish(action, remedy)
 
     def refusal(self) -> may_stop.StopRefusal | None:
-        """Return why the host must not stop now, or None if it may."""
-        return self._check_stop().refusal
-
-    def _check_stop(self) -> _StopCheck:
-        """Check whether etcd and the API can do without the host, and whether its member is etcd's leader."""
-        leads_other_members = False
+        """Return why the host must not stop now, or None if it may. A subclass may add reasons."""
         if self.stops_member:
             etcd_state = self.context.etcd.inspect()
             member = etcd_state.at(peer_url(self.host))
             if etcd_refusal := may_stop.refuse_stop(etcd_state, member, self.policy):
-                return _StopCheck(etcd_refusal)
-            has_other_voting_members = len(etcd_state.voting_members) > 1
-            is_leader = member == etcd_state.leader
-            leads_other_members = is_leader and has_other_voting_members
+                return etcd_refusal
+            # Remembered for take_out, which then need not read etcd again.
+            self._leads_other_members = member == etcd_state.leader and len(etcd_state.voting_members) > 1
 
-        other_masters_must_be_ready = self.is_master and self.policy.needs_all_others
-        if other_masters_must_be_ready:
-            return _StopCheck(self._refuse_unready_masters(), leads_other_members)
+        if self.is_master and self.policy.needs_all_others:
+            return self._refuse_unready_masters()
         # The last master that is up needs no check here: backends.disable refuses to disable it.
-        return _StopCheck(refusal=None, leads_other_members=leads_other_members)
+        return None
 
     def wait_until_safe_to_stop(self) -> None:
         """Wait a moment until the cluster can do without the host; raises GuardError if it cannot."""
 
-        def check_and_record_leader() -> may_stop.StopRefusal | None:
+        def read_refusal() -> may_stop.StopRefusal | None:
             try:
-                check = self._check_stop()
+                return self.refusal()
             except ScalerError as error:
                 return may_stop.StopRefusal(error.message or error.kind)
-            # take_out decides by the last check whether to move the leadership.
-            self._leads_other_members = check.leads_other_members
-            return check.refusal
 
-        refusal = wait_while(self.context.clock, check_and_record_leader, timeout=TIMEOUT_SECONDS, every=1.0)
+        refusal = wait_while(self.context.clock, read_refusal, timeout=TIMEOUT_SECONDS, every=1.0)
         if refusal:
             raise GuardError(
                 f"{self.host.name} cannot go out of service now: {refusal.text}; waited {limit_text(TIMEOUT_SECONDS)}",
@@ -136,7 +118,7 @@ class HostRestart:
             return False
         try:
             # The API must still answer through the load balancers, now from the other masters.
-            backends.must_answer(self.context)
+            backends.wait_for_api_endpoint(self.context)
         except ScalerError:
             backends.enable(self.context, self._disabled_in_balancers, self.host)
             raise

@@ -16,7 +16,7 @@ from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.etcd.health import client_urls, peer_url
-from scaler.steps.load_balancers.backends import enable_ready_masters, forget_removed
+from scaler.steps.load_balancers.backends import enable_ready_masters, forget_removed_masters
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -41,7 +41,7 @@ class ApiServersRestarted(FixedDescription):
         """Point the API server of each staying master at the staying etcd members, with a restart if needed."""
         leaving = [host for host in hosts if context.plan.removes(host)]
         # A leaving master that is no longer a backend of any load balancer is dropped from context.masters.
-        forget_removed(context, leaving)
+        forget_removed_masters(context, leaving)
         enable_ready_masters(context, excluding=leaving)
 
         leaving_peer_urls = {peer_url(host) for host in leaving}

@@ -13,7 +13,7 @@ from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import choose
 from scaler.pki import names
 from scaler.steps import send_ahead
-from scaler.steps.base import failures_on, hosts_except, must_run
+from scaler.steps.base import failures_on, hosts_except, run_checked
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, joined_group, reset_host
 
 if TYPE_CHECKING:
@@ -88,7 +88,7 @@ def _must_have_all_names(context: StepContext, host: Host) -> None:
     group = joined_group(context)
     required_names_by_path = context.installer.masters.required_names(context.cluster, host, group)
     for path, required in required_names_by_path.items():
-        pem = must_run(context, host, ["cat", path], failed=f"{host.name}: {path} cannot be read")
+        pem = run_checked(context, host, ["cat", path], failed=f"{host.name}: {path} cannot be read")
         missing = names.missing(pem.encode(), required)
         if missing:
             raise StepError(

@@ -113,7 +113,7 @@ def _size_refusal(state: EtcdState) -> EtcdRefusal | None:
     largest_db_bytes = max(state.status[member.id].db_size for member in state.voting_members)
     for member in state.voting_members:
         quota = quota_of(state, member)
-        if not is_full(largest_db_bytes, quota):
+        if not is_nearly_full(largest_db_bytes, quota):
             continue
         is_default_quota = quota == QUOTA_BYTES
         quota_text = (
@@ -135,7 +135,7 @@ def quota_of(state: EtcdState, member: Member) -> int:
     return reported_quota or inventory_quota or QUOTA_BYTES
 
 
-def is_full(size: int, quota: int) -> bool:
+def is_nearly_full(size: int, quota: int) -> bool:
     """Return whether a database of ``size`` bytes is too close to ``quota`` for a new member."""
     has_limit = quota > 0
     return has_limit and size > MAX_FILL * quota
@@ -220,11 +220,11 @@ def wait_until_stable(
     clock: Clock,
     own_member_ids: Collection[int],
     *,
-    hold: float = HOLD_SECONDS,
+    min_stable_seconds: float = HOLD_SECONDS,
     leaving_urls: Collection[str] | None = None,
     timeout: float = TIMEOUT_SECONDS,
 ) -> EtcdState:
-    """Wait until etcd has been healthy, without an election, for ``hold`` seconds; return its last state.
+    """Wait until etcd has been healthy, without an election, for ``min_stable_seconds``; return its last state.
 
     ``own_member_ids`` are the IDs of the members that scaler added.
     For a removal, ``leaving_urls`` are the peer URLs of the leaving members, which may be unhealthy.
@@ -232,9 +232,11 @@ def wait_until_stable(
     Raises UnstableError after ``timeout``, or at once if waiting cannot help. If a host refuses the login, that error
     is raised.
     """
-    watch = _StabilityWatch(etcd, clock, own_member_ids, hold_seconds=hold, leaving_urls=leaving_urls, timeout=timeout)
+    watch = _StabilityWatch(
+        etcd, clock, own_member_ids, min_stable_seconds=min_stable_seconds, leaving_urls=leaving_urls, timeout=timeout
+    )
     # every=0, because watch.poll sleeps between its reads.
-    if refusal := wait_while(clock, watch.poll, timeout=timeout + hold, every=0):
+    if refusal := wait_while(clock, watch.poll, timeout=timeout + min_stable_seconds, every=0):
         raise _unstable_error(refusal, leaving_urls)
     return watch.stable_samples[-1].state
 
@@ -255,14 +257,14 @@ class _StabilityWatch:
         clock: Clock,
         own_member_ids: Collection[int],
         *,
-        hold_seconds: float,
+        min_stable_seconds: float,
         leaving_urls: Collection[str] | None,
         timeout: float,
     ) -> None:
         self._etcd = etcd
         self._clock = clock
         self._own_member_ids = own_member_ids
-        self._hold_seconds = hold_seconds
+        self._min_stable_seconds = min_stable_seconds
         # The peer URLs of the members to remove; None if a member is to be added.
         self._leaving_urls = leaving_urls
         self._deadline = clock.monotonic() + scaled(timeout)
@@ -310,11 +312,11 @@ class _StabilityWatch:
     def _needed_seconds(self, state: EtcdState) -> float:
         """Return for how long etcd must be stable: shorter if the leaving members are removed already."""
         if not self._leaving_urls:
-            return self._hold_seconds
+            return self._min_stable_seconds
         has_leaving_member = any(state.at(url) for url in self._leaving_urls)
         if has_leaving_member:
-            return self._hold_seconds
-        return min(self._hold_seconds, AFTER_CHANGE_SECONDS)
+            return self._min_stable_seconds
+        return min(self._min_stable_seconds, AFTER_CHANGE_SECONDS)
 
 
 def _next_pause(remaining_seconds: float, *, read_seconds: float) -> float:
@@ -450,7 +452,11 @@ class WaitForEtcd(FixedDescription, NoUndo):
         leaving_urls = [peer_url(host) for host in hosts if context.plan.removes(host)]
         # Without leaving members, None selects the checks for an addition.
         wait_until_stable(
-            context.etcd, context.clock, context.own_members, hold=stable_seconds, leaving_urls=leaving_urls or None
+            context.etcd,
+            context.clock,
+            context.own_members,
+            min_stable_seconds=stable_seconds,
+            leaving_urls=leaving_urls or None,
         )
         # Forget the check made during planning: the members change next, so a later wait needs the full time.
         context[STABLE_AT] = float("-inf")

@@ -216,7 +216,7 @@ class PromoteMember(FixedDescription, NoUndo):
                 )
             health.measure_two_voter_period(context)
             state = health.wait_until_stable(
-                context.etcd, context.clock, context.own_members, hold=health.AFTER_CHANGE_SECONDS
+                context.etcd, context.clock, context.own_members, min_stable_seconds=health.AFTER_CHANGE_SECONDS
             )
             health.report_quorum(context, state, {"voter": host.name})
         return {}
@@ -249,7 +249,7 @@ def _must_have_room(state: EtcdState, learner: Member) -> None:
     """Raise StepError if the database nearly fills the learner's quota: its alarm would stop the cluster's writes."""
     largest_db_bytes = max(status.db_size for status in state.status.values())
     quota = health.quota_of(state, learner)
-    if health.is_full(largest_db_bytes, quota):
+    if health.is_nearly_full(largest_db_bytes, quota):
         size_mib = largest_db_bytes // health.MIB
         quota_mib = quota // health.MIB
         raise StepError(

@@ -40,7 +40,7 @@ def driver_of(context: StepContext) -> LoadBalancer:
     return lb.driver_for(context.cluster.settings.loadbalancer)
 
 
-def clients(context: StepContext) -> BalancerClients:
+def driver_clients(context: StepContext) -> BalancerClients:
     """Return what a load balancer driver works with: the cluster, SSH, a playbook runner and the cluster's CA."""
     return lb.BalancerClients(_cluster_with_new_masters(context), context.ssh, playbook_runner(context), ca_of(context))
 
@@ -78,7 +78,7 @@ def read_backends(context: StepContext, skipped_names: Collection[str] = ()) -> 
     A load balancer that turns out to be down is left out of the result and of the rest of the run.
     """
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, skipped_names)}
 
     def read_backends_of(name: str) -> tuple[Backend, ...]:
@@ -108,7 +108,7 @@ def _may_be_down(context: StepContext, balancer: Balancer, error: ScalerError) -
     if balancer.host in context.cluster.loadbalancers:
         # For these hosts, leave_out verifies that no client uses them.
         return True
-    probe = partial(driver_of(context).probe, clients(context), balancer)
+    probe = partial(driver_of(context).probe, driver_clients(context), balancer)
     probe_failure = catch_error(probe)
     return bool(probe_failure)
 
@@ -134,7 +134,7 @@ def leave_out(context: StepContext, errors: Mapping[str, ScalerError]) -> None:
 
 
 @contextmanager
-def unless_down(context: StepContext, balancer: Balancer, *, reloads: bool = False) -> Iterator[None]:
+def suppress_error_if_down(context: StepContext, balancer: Balancer, *, reloads: bool = False) -> Iterator[None]:
     """Suppress an error of the ``with`` block if ``balancer`` turns out to be down; the run then skips it.
 
     ``reloads`` means that the block loads a new configuration. The error is then suppressed only if the host is
@@ -224,7 +224,7 @@ def must_serve(
     With ``exactly``, the load balancer must have no other backend.
     """
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     master_addresses = {master.address for master in masters}
     addresses_allowed_down = _leaving_addresses(context) | {master.address for master in down}
 
@@ -279,7 +279,7 @@ def _on_each_balancer(context: StepContext, balancers: Sequence[Balancer], work:
     by_name = {balancer.name: balancer for balancer in balancers}
 
     def work_on(name: str) -> None:
-        with unless_down(context, by_name[name]):
+        with suppress_error_if_down(context, by_name[name]):
             work(by_name[name])
 
     results = run_each(by_name, work_on, at_once=_max_parallel_changes(driver_of(context)))
@@ -311,9 +311,9 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
     balancers = {balancer.name: balancer for balancer in serving_balancers(context)}
 
     def try_to_disable(name: str) -> _DisableOutcome:
-        with unless_down(context, balancers[name]):
+        with suppress_error_if_down(context, balancers[name]):
             return _disable_in_balancer(context, balancers[name], master)
-        # unless_down has swallowed the error of a load balancer that is down.
+        # suppress_error_if_down has swallowed the error of a load balancer that is down.
         return _DisableOutcome.NOT_NEEDED
 
     results = run_each(balancers, try_to_disable, at_once=_max_parallel_changes(driver_of(context)))
@@ -338,7 +338,7 @@ def _disable_in_balancer(context: StepContext, balancer: Balancer, master: Host)
     there are none: then the result is ONLY_BACKEND.
     """
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     backends = driver.serving(lb_clients, balancer)
     addresses = {backend.address for backend in backends}
     if master.address not in addresses:
@@ -363,7 +363,7 @@ def _is_another_backend_up(backends: Sequence[Backend], master: Host) -> bool:
 def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bool:
     """Enable the other ready masters, which an earlier run may have left disabled; return whether one is up."""
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     ready = [other for other in context.masters if other.name != master.name and is_ready(context, other)]
     if not ready:
         return False
@@ -382,7 +382,7 @@ def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bo
 def enable(context: StepContext, balancers: Sequence[Balancer], master: Host) -> None:
     """Enable ``master`` in ``balancers`` again; raises the error of the first one that cannot be changed."""
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     _on_each_balancer(context, balancers, lambda balancer: driver.enable(lb_clients, balancer, context.masters, master))
 
 
@@ -393,7 +393,7 @@ def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> 
     load balancer or master.
     """
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     leaving_names = {host.name for host in excluding}
     ready_masters = [master for master in hosts_except(context.masters, leaving_names) if is_ready(context, master)]
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
@@ -422,10 +422,10 @@ def _enable_unless_up(
             driver.enable(lb_clients, balancer, backend_masters, master)
 
 
-def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
+def forget_removed_masters(context: StepContext, leaving: Sequence[Host]) -> None:
     """Drop a ``leaving`` master from ``context.masters`` if no load balancer has it as a backend any more."""
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     leaving_names = {host.name for host in leaving}
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
     if not leaving or not balancers:
@@ -451,7 +451,7 @@ def _max_parallel_changes(driver: LoadBalancer) -> int:
     return FORKS if runs_on_every_worker else 1
 
 
-def must_answer(context: StepContext) -> None:
+def wait_for_api_endpoint(context: StepContext) -> None:
     """Wait until the API answers through ``api_endpoint``, which is at the VIP if there is one.
 
     Each probe has a new connection, so it tests the load balancer's present backends.

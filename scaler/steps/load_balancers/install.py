@@ -22,7 +22,7 @@ from scaler.model import edited_files
 from scaler.preflight.balancers import default_maxconn
 from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
-from scaler.steps.load_balancers.backends import clients, driver_of, must_serve
+from scaler.steps.load_balancers.backends import driver_clients, driver_of, must_serve
 from scaler.steps.load_balancers.takeover import holds_vip
 from scaler.steps.load_balancers.vip import KEEPALIVED
 from scaler.steps.units import stop
@@ -57,7 +57,7 @@ def install_balancers(context: StepContext, target: Cluster, masters: Sequence[H
 def validate_balancers(context: StepContext, target: Cluster, hosts: Sequence[Host]) -> Failures:
     """Return why ``hosts`` would refuse their configuration in ``target``; nothing is changed."""
     own = _context_for(context, target)
-    return driver_of(own).validate(clients(own), [_balancer(own, host) for host in hosts], target.masters)
+    return driver_of(own).validate(driver_clients(own), [_balancer(own, host) for host in hosts], target.masters)
 
 
 def undo_install(context: StepContext, target: Cluster, host: Host) -> None:
@@ -137,7 +137,7 @@ def _configure(context: StepContext, hosts: Sequence[Host], masters: Sequence[Ho
             # Debian starts it with a sample file. A reload would not apply the unit's drop-in.
             stop(context, host, f"{context.cluster.settings.loadbalancer}.service")
     balancers = [_balancer(context, host) for host in hosts]
-    _raise_for(driver_of(context).set_backends(clients(context), balancers, masters))
+    _raise_for(driver_of(context).set_backends(driver_clients(context), balancers, masters))
     ready = on_each(masters if hosts else (), partial(is_ready, context))
     for balancer in balancers:
         must_serve(context, balancer, masters, [each for each in masters if ready[each.name] is not True])

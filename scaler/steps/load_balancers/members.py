@@ -9,7 +9,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.steps.base import FixedDescription, NoUndo, hosts_except
-from scaler.steps.load_balancers.backends import clients, driver_of, read_backends
+from scaler.steps.load_balancers.backends import driver_clients, driver_of, read_backends
 from scaler.steps.load_balancers.install import install_balancers, is_installed, reset_balancers, undo_install
 from scaler.steps.load_balancers.takeover import other_balancers
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 def _served_masters(context: StepContext) -> list[Host]:
     """Return the masters that are backends now: another master may lack the endpoint's name in its certificate."""
     driver = driver_of(context)
-    lb_clients = clients(context)
+    lb_clients = driver_clients(context)
     changing_names = [host.name for host in context.plan.hosts]
     balancers = other_balancers(context, *changing_names)
     backends_by_balancer = on_each(balancers, lambda host: driver.serving(lb_clients, Balancer(host.name, host)))

@@ -14,17 +14,17 @@ from scaler.gateways.parallel import run_each
 from scaler.steps.base import NoUndo, hosts_except
 from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import (
-    clients,
     describe_update,
+    driver_clients,
     driver_of,
     leave_out,
-    must_answer,
     must_serve,
     reachable_balancers,
     read_backends,
     serving_balancers,
-    unless_down,
+    suppress_error_if_down,
     vip_holder_last,
+    wait_for_api_endpoint,
 )
 
 if TYPE_CHECKING:
@@ -66,11 +66,11 @@ def _validate(context: StepContext, balancers: Sequence[Balancer], masters: Sequ
     driver = driver_of(context)
     each_worker_has_balancer = driver.everywhere
     if not each_worker_has_balancer:
-        return driver.validate(clients(context), balancers, masters)
+        return driver.validate(driver_clients(context), balancers, masters)
     # All workers have the same configuration, so the first reachable one is enough.
     failures: Failures = {}
     for balancer in balancers:
-        failures = driver.validate(clients(context), [balancer], masters)
+        failures = driver.validate(driver_clients(context), [balancer], masters)
         was_unreachable = any(is_lost(why) for why in failures.values())
         if not was_unreachable:
             break
@@ -140,10 +140,10 @@ def _update_and_verify(context: StepContext, balancer: Balancer, masters: Sequen
     """Make ``masters`` the backends of ``balancer``; verify that it serves them, and that the API still answers."""
     driver = driver_of(context)
     # An error in this block is suppressed if the load balancer's host turns out to be unreachable.
-    with unless_down(context, balancer, reloads=True):
-        must_set_backends(driver, clients(context), balancer, masters)
+    with suppress_error_if_down(context, balancer, reloads=True):
+        must_set_backends(driver, driver_clients(context), balancer, masters)
         must_serve(context, balancer, masters)
-    must_answer(context)
+    wait_for_api_endpoint(context)
 
 
 def _names(hosts: Sequence[Host | Balancer]) -> str:
@@ -157,7 +157,7 @@ def _restore(context: StepContext, updated: Sequence[Balancer], former: Sequence
     errors = []
     for balancer in reversed(updated):
         try:
-            must_set_backends(driver_of(context), clients(context), balancer, former)
+            must_set_backends(driver_of(context), driver_clients(context), balancer, former)
         except ScalerError as e:
             errors.append(f"{balancer.name} keeps the new configuration: {e.message}")
     return errors
@@ -175,7 +175,7 @@ def _set_in_batches(
     reached: list[Balancer] = []
     for batch in _batches(balancers):
         context.say(f"{_names(batch)}: setting the backends to {_names(masters)}")
-        failures = driver.set_backends(clients(context), batch, masters)
+        failures = driver.set_backends(driver_clients(context), batch, masters)
         unreachable = {name: UnreachableError(why) for name, why in failures.items() if is_lost(why)}
         leave_out(context, unreachable)
         reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
@@ -183,7 +183,7 @@ def _set_in_batches(
         errors = [f"{name}: {why}" for name, why in failures.items() if name not in unreachable]
         reached += [balancer for balancer in batch if balancer.name not in unreachable]
         if errors:
-            not_restored = driver.set_backends(clients(context), reached, former) if former else {}
+            not_restored = driver.set_backends(driver_clients(context), reached, former) if former else {}
             errors += [f"{name} keeps the new configuration: {why}" for name, why in not_restored.items()]
             raise StepError("\n".join(errors))
 

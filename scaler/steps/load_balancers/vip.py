@@ -17,7 +17,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import NoUndo
-from scaler.steps.load_balancers.backends import must_answer, serving_balancers
+from scaler.steps.load_balancers.backends import serving_balancers, wait_for_api_endpoint
 from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
 from scaler.steps.units import start, stop
 
@@ -115,7 +115,7 @@ class MoveVip:
             _start_forwarding(context, host, _staying_balancers(context, host))
             stop(context, host, KEEPALIVED)
             _must_have_moved(context, host)
-            must_answer(context)
+            wait_for_api_endpoint(context)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -132,7 +132,7 @@ class MoveVip:
             start(context, host, KEEPALIVED)
             if forwards:
                 wait_while(context.clock, lambda: not holds_vip(context, host), timeout=RETURN_SECONDS, every=0.2)
-            must_answer(context)
+            wait_for_api_endpoint(context)
         finally:
             # A run that was killed here may have left the VIP on any of them.
             _stop_forwarding(context, host, to=others, on=[host])

@@ -283,10 +283,10 @@ def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str,
     if tainted:
         marks |= Marks(taints=(startup_taint.TAINT,))
     skips_cordon = tainted or _cni_operator_needs_new_node(context.plan, context.cluster.settings)
-    return joining_node(context, host, marks, cidrs, cordoned=not skips_cordon)
+    return joining_node_manifest(context, host, marks, cidrs, cordoned=not skips_cordon)
 
 
-def joining_node(
+def joining_node_manifest(
     context: StepContext, host: Host, marks: Marks, cidrs: Sequence[str], *, cordoned: bool
 ) -> dict[str, Any]:
     """Return the Node of a host that joins in this run; without ``cidrs``, the controller manager allocates them."""

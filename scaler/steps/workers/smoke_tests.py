@@ -329,7 +329,7 @@ def _warn_of_single_stack_pods(context: RunContext, verification: Verification, 
     # The test Service gets a second cluster IP only if the cluster's Services have two IP families.
     services_are_dual_stack = bool(verification.second_service_ip)
     if services_are_dual_stack:
-        _warn_unverified(context, "the second IP family", names, "Services have two families, but no test pod has")
+        _warn_unverified(context, "the second IP family", names, "Services have two families, but test pods only one")
 
 
 def _warn_of_unusable_peers(context: RunContext, reason_by_node: Mapping[str, str]) -> None:

@@ -87,4 +87,4 @@ def test_init_needs_the_port_of_the_api_open_on_load_balancers(tmp_path: Path) -
     own = new.session().cluster
     new.fakes.ssh.machines["lb1"].facts["firewalld"] = {"runtime": [{"name": "public"}]}
     with pytest.raises(PreflightError, match=r"(?s)--add-port=6443/tcp .* --add-protocol=vrrp "):
-        host_checks.must_pass(new.fakes.ssh, own, init.plan(own), set())
+        host_checks.check_and_find_edited_balancers(new.fakes.ssh, own, init.plan(own), set())

@@ -29,7 +29,7 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
     session = SimpleNamespace(
         cluster=known, ssh=ssh, installer=choose(known.settings), may_prepare=False, machine_ids={}
     )
-    return preflight.must_pass(init._run_preflight(cast("Session", session), own))
+    return preflight.warnings_or_raise(init._run_preflight(cast("Session", session), own))
 
 
 def test_a_good_host_has_no_warning() -> None:

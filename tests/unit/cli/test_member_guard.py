@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.cli.output.progress import ProgressPrinter
 from scaler.model.etcd import Alarm
 from scaler.plan import may_stop
 from scaler.plan.quorum import MAX_LAG
@@ -18,6 +19,8 @@ from tests.unit.cli.commands import opened, run_json
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    from scaler.engine.events import Event
 
 # May the member on m1 stop? A refusal names the cause.
 TABLE = """
@@ -97,3 +100,23 @@ def test_no_policy_lets_a_member_stop_that_the_quorum_needs(size: int) -> None:
         refusals = [may_stop.refuse_stop(state, state.members[0], policy) for _, policy in COMMANDS.values()]
 
         assert (None in refusals) == (conditions.count("serves") > size / 2), conditions
+
+
+@pytest.mark.parametrize(
+    ("host", "partner", "step"), [("m2", "m3", "reboot_requested"), ("lb2", "lb1", "hosts_out_of_service")]
+)
+def test_a_reboot_is_refused_if_its_partner_fails_after_the_plan(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, host: str, partner: str, step: str
+) -> None:
+    cluster = WholeCluster(tmp_path)
+    opened(cluster, monkeypatch, tmp_path)
+
+    def on_event(_: object, event: Event) -> None:
+        if (event.kind, event.step) == ("step-intent", step):
+            cluster.power_off(partner)
+
+    monkeypatch.setattr(ProgressPrinter, "on_event", on_event)
+    result = run_json("reboot", host, "--yes")
+
+    assert result["exit_code"] == 9, result
+    assert (result["data"]["failed"], cluster.reboots.log) == ({host: naming("cannot go out of service")}, [])

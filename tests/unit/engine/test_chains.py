@@ -130,15 +130,15 @@ def test_a_host_of_the_same_name_at_another_address_is_not_continued() -> None:
 def test_a_finished_host_has_no_chain() -> None:
     written("1", plan("n1"), intent(0, "n1"))
     written("2", plan("n1"), intent(0, "n1"), done(0, "n1"), intent(1, "n1"), done(1, "n1"), ended("failed", "n1"))
-    assert history.chains(history.runs("prod")) == {}
+    assert history.open_runs_by_host(history.runs("prod")) == {}
 
 
 def test_a_host_with_which_a_resume_had_nothing_to_do_is_settled_though_the_resume_failed() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"))
     written("2", plan("n2", resumes="1"), intent(0, "n2"), ended("failed"))
-    assert [(name, [run.name for run in chain]) for name, chain in history.chains(history.runs("prod")).items()] == [
-        ("n2", ["1", "2"])
-    ]
+    assert [
+        (name, [run.name for run in chain]) for name, chain in history.open_runs_by_host(history.runs("prod")).items()
+    ] == [("n2", ["1", "2"])]
 
 
 def test_a_host_that_may_have_passed_a_committing_step_is_not_undone_unchecked() -> None:

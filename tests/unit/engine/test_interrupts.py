@@ -38,7 +38,7 @@ def test_the_first_signal_of_any_kind_requests_a_stop(
     interrupts = Interrupts()
     with interrupts.listening(), interrupts.abortable(hear):
         os.kill(os.getpid(), number)
-    assert (interrupts.count, heard) == (1, ["first"])
+    assert (interrupts.signal_count, heard) == (1, ["first"])
 
 
 def test_the_second_signal_aborts_abortable_code(heard: list[str], hear: Callable[[], None]) -> None:
@@ -63,7 +63,7 @@ def test_signals_do_not_interrupt_code_that_is_not_abortable(hear: Callable[[], 
         with interrupts.abortable(hear):
             pass
         os.kill(os.getpid(), signal.SIGINT)
-    assert interrupts.count == 4
+    assert interrupts.signal_count == 4
 
 
 def test_a_lost_terminal_is_no_signal_under_nohup(hear: Callable[[], None]) -> None:
@@ -72,7 +72,7 @@ def test_a_lost_terminal_is_no_signal_under_nohup(hear: Callable[[], None]) -> N
         interrupts = Interrupts()
         with interrupts.listening(), interrupts.abortable(hear):
             os.kill(os.getpid(), signal.SIGHUP)
-        assert interrupts.count == 0
+        assert interrupts.signal_count == 0
         assert signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     finally:
         signal.signal(signal.SIGHUP, before)

@@ -136,4 +136,4 @@ def test_what_a_run_did_to_etcd_is_in_its_journal(there: FakeControlPlane) -> No
     assert keys.count("voter") == 2
     assert keys.count("snapshot") == 2
     assert keys.index("member") > keys.index("intent")
-    assert there.session().own_members() == {2, 3}
+    assert there.session().member_ids_added_by_scaler() == {2, 3}

@@ -48,9 +48,9 @@ def test_no_step_holds_a_script_that_changes_a_host() -> None:
 
 
 def test_the_plain_commands_of_steps_only_read() -> None:
-    calls = matches(r"(?:ssh\.run\(|(?<!def )must_run\(\s*\w+,)\s*[\w.]+,\s*(.*)", *STEPS)
+    calls = matches(r"(?:ssh\.run\(|(?<!def )run_checked\(\s*\w+,)\s*[\w.]+,\s*(.*)", *STEPS)
     others = {path for path, call in calls if not READING_COMMAND.match(call[1])}
-    # base.py defines must_run.
+    # base.py defines run_checked.
     assert others == {"scaler/install/reference/images.py", "scaler/steps/base.py"}
 
 

@@ -132,7 +132,7 @@ def _split_into_phases(plan: AnyPlan) -> Iterator[tuple[_Phase, list[StepSpec]]]
     """Yield each phase with its consecutive steps; joining and leaving hosts never share a phase."""
 
     def phase_and_direction(spec: StepSpec) -> tuple[str, bool]:
-        for_leaving_hosts = plan.removes_all(*spec.hosts)
+        for_leaving_hosts = all(plan.is_leaving(name) for name in spec.hosts)
         return plan.kind.phase_of(spec.step), for_leaving_hosts
 
     for (phase_name, for_leaving_hosts), group in groupby(plan.steps, phase_and_direction):

@@ -181,17 +181,6 @@ def _default_remarks(plan: AnyPlan, sizing: Sizing | None) -> Mapping[str, str]:
     # Only a plan that both adds and removes hosts fills ``joins``.
     replacing_hosts = plan.joins
     if replacing_hosts:
-        return _joins_or_leaves_by_host(plan)
+        return {host.name: "leaves" if plan.is_leaving(host.name) else "joins" for host in plan.hosts}
     reason_by_chosen_host: Mapping[str, str] = sizing.chosen if sizing else {}
     return reason_by_chosen_host
-
-
-def _joins_or_leaves_by_host(plan: AnyPlan) -> dict[str, str]:
-    """Return the word "joins" or "leaves" for each host of a replacement, by host name."""
-    removes_hosts = bool(plan.removes_from)
-    joining_names = plan.joins
-    directions: dict[str, str] = {}
-    for host in plan.hosts:
-        is_leaving = removes_hosts and host.name not in joining_names
-        directions[host.name] = "leaves" if is_leaving else "joins"
-    return directions

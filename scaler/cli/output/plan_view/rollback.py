@@ -36,22 +36,13 @@ def _lines_by_direction(plan: AnyPlan) -> Iterator[str]:
     # Only a plan that both adds and removes hosts fills ``joins``.
     has_both_directions = bool(plan.joins)
     all_names = [host.name for host in plan.hosts]
-    leaving_names = _leaving_names(plan)
-    for are_leaving, group in groupby(all_names, key=lambda name: name in leaving_names):
+    for are_leaving, group in groupby(all_names, key=plan.is_leaving):
         names = list(group)
         label = "Rollback"
         if has_both_directions:
             label += f" of {host_list(names).summary}"
         description = _describe_for_hosts(plan, set(names), are_leaving=are_leaving)
         yield f"{label}: {description}"
-
-
-def _leaving_names(plan: AnyPlan) -> set[str]:
-    """Return the names of the hosts that the plan removes."""
-    if not plan.removes_from:
-        return set()
-    joining_names = plan.joins
-    return {host.name for host in plan.hosts if host.name not in joining_names}
 
 
 def _describe_for_hosts(plan: AnyPlan, names: set[str], *, are_leaving: bool) -> str:

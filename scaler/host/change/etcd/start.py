@@ -4,7 +4,7 @@ import os
 
 from scaler.host.change import files
 from scaler.host.common import Json
-from scaler.host.programs import must_run
+from scaler.host.programs import run_checked
 from scaler.host.read.etcd.start import drop_in
 
 
@@ -29,9 +29,9 @@ def set_unlimited(unit: str, *, unlimited: bool) -> None:
 def _write_timeout(path: str, seconds: int) -> None:
     os.makedirs(os.path.dirname(path), exist_ok=True)
     files.write(path, b"[Service]\nTimeoutStartSec=%d\n" % seconds, mode=0o644)
-    must_run("systemctl", "daemon-reload")
+    run_checked("systemctl", "daemon-reload")
 
 
 def _remove_timeout(path: str) -> None:
     files.remove(path)
-    must_run("systemctl", "daemon-reload")
+    run_checked("systemctl", "daemon-reload")

@@ -1,6 +1,6 @@
 """Change the routes to the pods of other nodes."""
 
-from scaler.host.programs import must_run
+from scaler.host.programs import run_checked
 
 
 def replace(cidr: str, via: str) -> None:
@@ -15,4 +15,4 @@ def delete(cidr: str, via: str) -> None:
 
 def _change_route(via: str, *words: str) -> None:
     family = ["-6"] if ":" in via else []
-    must_run("ip", *family, "route", *words, "via", via)
+    run_checked("ip", *family, "route", *words, "via", via)

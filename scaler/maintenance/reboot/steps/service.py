@@ -73,7 +73,7 @@ class TakeOutOfService:
         for host in hosts:
             _Reboot(context, host).take_out()
             MOVE_VIP.apply(context, [host])
-            backends.must_answer(context)
+            backends.wait_for_api_endpoint(context)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -123,7 +123,7 @@ def _put_back(reboot: _Reboot) -> str:
         return error.message
     for balancer in backends.reachable_balancers(context):
         if balancer.name == host.name:
-            return backends.driver_of(context).probe(backends.clients(context), balancer)
+            return backends.driver_of(context).probe(backends.driver_clients(context), balancer)
     return ""
 
 

@@ -22,7 +22,7 @@ from scaler.model import edited_files
 from scaler.steps.base import FixedDescription, NoUndo, failures_on, hosts_except
 from scaler.steps.etcd.fence import block
 from scaler.steps.etcd.health import client_url
-from scaler.steps.load_balancers.backends import clients, driver_of, reachable_balancers
+from scaler.steps.load_balancers.backends import driver_clients, driver_of, reachable_balancers
 from scaler.steps.load_balancers.install import install_balancers
 from scaler.steps.load_balancers.takeover import holds_vip, other_balancers
 
@@ -88,7 +88,7 @@ class FenceLostHosts(FixedDescription, NoUndo):
 
 def leave_out_stopped_balancers(context: StepContext) -> None:
     """Continue without the load balancers that cannot be read, even if all are: no client has an API anyway."""
-    driver, lb_clients = driver_of(context), clients(context)
+    driver, lb_clients = driver_of(context), driver_clients(context)
     balancers = {each.name: each for each in reachable_balancers(context, restore_of(context).rebuilt)}
     serving = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
     context.balancers_down.update({name: e for name, e in serving.items() if isinstance(e, ScalerError)})
@@ -98,7 +98,7 @@ def _set_backends(context: StepContext, masters: Sequence[Host]) -> None:
     """Update the load balancers that run; no API server does, so they cannot be tested yet."""
     leave_out_stopped_balancers(context)
     running = reachable_balancers(context, restore_of(context).rebuilt)
-    failures = driver_of(context).set_backends(clients(context), running, masters) if running else {}
+    failures = driver_of(context).set_backends(driver_clients(context), running, masters) if running else {}
     context.balancers_down.update({name: UnreachableError(why) for name, why in failures.items() if is_lost(why)})
     if refusals := [f"{name}: {why}" for name, why in failures.items() if not is_lost(why)]:
         raise StepError("\n".join(refusals), hint="repair or stop that load balancer")

@@ -15,7 +15,7 @@ from scaler.model.state import MASTER_ROLES
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.rejoin.cordons import was_cordoned
 from scaler.steps.workers import kept_marks
-from scaler.steps.workers.register_nodes import joining_node
+from scaler.steps.workers.register_nodes import joining_node_manifest
 
 if TYPE_CHECKING:
     from scaler.gateways.kube import JsonObject
@@ -41,7 +41,7 @@ def build(context: StepContext, survey: NodeSurvey, host: Host) -> JsonObject:
     carried = context.cluster.carried_by(host, master=context.is_master(host))
     marks |= Marks.model_validate({"labels": carried.labels, "taints": [t.model_dump() for t in carried.taints]})
     marks |= Marks(annotations={BEFORE_ANNOTATION: CORDONED if stays_cordoned else SCHEDULABLE})
-    manifest = joining_node(context, host, marks, (), cordoned=True)
+    manifest = joining_node_manifest(context, host, marks, (), cordoned=True)
     if previous := context.kube.find(resources.NODES, host.name):
         # The addresses in the status keep the routes to the node's pods.
         manifest["status"] = previous["status"]

@@ -21,7 +21,7 @@ from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
 from scaler.steps.control_plane.validate_apiserver import must_read_and_write
 from scaler.steps.etcd.health import client_url
-from scaler.steps.load_balancers.backends import must_answer
+from scaler.steps.load_balancers.backends import wait_for_api_endpoint
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -52,7 +52,7 @@ class _ApiServerUpgrade(HostRestart):
         """Wait until the API server is ready, and test it."""
         super().verify()
         # The only master is the backend that answers.
-        must_answer(self.context)
+        wait_for_api_endpoint(self.context)
         must_read_and_write(self.context, self.host)
 
 
@@ -85,7 +85,7 @@ class UpgradeMember(FixedDescription, NoUndo):
         (host,) = hosts
         install = partial(_install_and_restart, context, host, MEMBER)
         failures = _member_restart(context, host).run(install, partial(_repair_member, context, host))
-        must_answer(context)
+        wait_for_api_endpoint(context)
         components.forget(context, host, MEMBER)
         return failures
 
@@ -214,7 +214,7 @@ class RecoverUpgrade(FixedDescription, NoUndo):
             rolled_back |= restart.finish(start, partial(_roll_back, context, host, API_SERVER, restart.verify))
         for reason in rolled_back.values():
             context.warn(reason)
-        must_answer(context)
+        wait_for_api_endpoint(context)
         return {}
 
 

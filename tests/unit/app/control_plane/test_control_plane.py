@@ -322,9 +322,9 @@ def test_a_journal_of_another_cluster_makes_no_member_ours(plane: FakeControlPla
     runs = tmp_path / "state" / "other" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_text('{"kind":"step-fact","at":"2026-03-01T02:00:00Z","run":"1","data":{"member":"9"}}\n')
-    assert session.own_members() == set()
+    assert session.member_ids_added_by_scaler() == set()
     shutil.copytree(tmp_path / "state" / "other", tmp_path / "state" / "prod")
-    assert session.own_members() == {9}
+    assert session.member_ids_added_by_scaler() == {9}
 
 
 def test_refuses_while_the_api_is_down_although_etcd_is_healthy(plane: FakeControlPlane) -> None:
