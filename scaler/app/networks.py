@@ -45,7 +45,7 @@ class NetworkSnapshot(NamedTuple):
     unknown_features: tuple[str, ...] = ()
 
     @property
-    def existing_nodes(self) -> plan.ExistingNodes:
+    def inherited_settings(self) -> plan.InheritedSettings:
         """Return the settings that a plan takes from the existing nodes."""
         variables = {
             "kube_proxy_mode": self.proxy.mode,
@@ -55,7 +55,7 @@ class NetworkSnapshot(NamedTuple):
         for feature in self.features:
             variables[feature] = "true"
         inherited = {name: value for name, value in variables.items() if value}
-        return plan.ExistingNodes(inherited_variables=inherited, needs_join_step=self.network.needs_join_step)
+        return plan.InheritedSettings(inherited_variables=inherited, needs_join_step=self.network.needs_join_step)
 
     @property
     def warnings(self) -> tuple[str, ...]:

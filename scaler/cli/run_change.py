@@ -152,14 +152,14 @@ class ChangeCommand:
             data["renew_before"] = earliest_expiry.isoformat()
 
         def show() -> None:
-            outcome.show(run, verbose=self.flags.verbose, lost=_hosts_lost_in_maintenance(plan))
+            outcome.show(run, verbose=self.flags.verbose, lost=hosts_lost_in_maintenance(plan))
             if earliest_expiry:
                 renewal_notice.show(cluster, earliest_expiry)
 
         self.report.result(data, show, error)
 
 
-def _hosts_lost_in_maintenance(plan: Plan) -> list[str]:
+def hosts_lost_in_maintenance(plan: Plan) -> list[str]:
     """Return the hosts that a maintenance plan removes, which it does only if they are permanently lost."""
     if plan.kind.effect != "maintenance":
         return []

@@ -22,7 +22,7 @@ from scaler.cli.options import (
     command_group,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import ChangeCommand, changing, confirm
+from scaler.cli.run_change import ChangeCommand, changing, confirm, hosts_lost_in_maintenance
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
@@ -170,7 +170,8 @@ def _report_resumed(report: Report, plan: Plan | PoolPlan, run: Outcome | None) 
     from scaler.cli.output import outcome, pool_outcome
     from scaler.plan.plan import Plan
 
-    show = partial(outcome.show, run)
+    lost = hosts_lost_in_maintenance(plan) if isinstance(plan, Plan) else []
+    show = partial(outcome.show, run, lost=lost)
     if isinstance(plan, Plan):
         report.result(outcome.data(plan, run, {}), show, outcome.error(run, {}))
     else:

@@ -71,6 +71,19 @@ def refuse_stop(state: EtcdState, member: Member | None, policy: StopPolicy) -> 
     return _refuse_too_few(state, others, faults, needed=needed) or _refuse_election(state)
 
 
+def refuse_stop_at(state: EtcdState, peer_url: str, policy: StopPolicy) -> StopRefusal | None:
+    """Return why the member with ``peer_url`` may not stop now; None if it may.
+
+    Another installer may have given the member another URL. It can then be any voting member.
+    """
+    member = state.at(peer_url)
+    candidates = [member] if member else state.voting_members
+    for candidate in candidates:
+        if refusal := refuse_stop(state, candidate, policy):
+            return refusal
+    return None
+
+
 def why_not_serving(state: EtcdState, member: Member) -> str:
     """Return that ``member`` is down or lags behind; empty if it is healthy and has caught up."""
     if member.id not in state.healthy:

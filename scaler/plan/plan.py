@@ -127,7 +127,7 @@ class Reboots(Value):
     by_power: bool = False
 
 
-class ExistingNodes(Value):
+class InheritedSettings(Value):
     """The settings that a joining node takes over from the existing nodes.
 
     ``inherited_variables`` are variables of Ansible roles. The CNI ``needs_join_step`` if it keeps objects for each

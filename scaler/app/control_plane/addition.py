@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState
     from scaler.plan.membership import MembershipTable
-    from scaler.plan.plan import ExistingNodes
+    from scaler.plan.plan import InheritedSettings
     from scaler.preflight import Finding
 
 
@@ -42,7 +42,7 @@ class ClusterSnapshot(NamedTuple):
     state: ClusterState
     membership_table: MembershipTable
     warnings: tuple[str, ...]
-    inherited_settings: ExistingNodes
+    inherited_settings: InheritedSettings
     build: MasterBuild
     findings: tuple[Finding, ...]
     rejoins: dict[str, Rejoin]
@@ -238,14 +238,13 @@ def _inspect_network(
     return networks.inspect(session, state, without=skipped_names, lost=lost_etcd_members)
 
 
-def _inherited_settings(node_setup: networks.NetworkSnapshot, control_plane: parity.RunningHosts) -> ExistingNodes:
+def _inherited_settings(node_setup: networks.NetworkSnapshot, control_plane: parity.RunningHosts) -> InheritedSettings:
     """Return the settings that new hosts inherit from the existing nodes.
 
     Only the hardening profile (cis or legacy) comes from the running ``control_plane``, and not from the kubelets.
     """
-    # Besides the pod network, a NetworkSnapshot holds the settings of the nodes, in ``existing_nodes``.
     snapshot_with_profile = node_setup._replace(profile=control_plane.profile)
-    return snapshot_with_profile.existing_nodes
+    return snapshot_with_profile.inherited_settings
 
 
 def _read_state(session: Session, becomes: Group) -> ClusterState:

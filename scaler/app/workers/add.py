@@ -59,7 +59,7 @@ def prepare(
     if refused and not continues_with_others:
         hint = NEXT_STEP
         if passing_names:
-            hint += f"; --keep-going would add the others: {host_list(passing_names)}"
+            hint += "; --keep-going would add the others: " + host_list(passing_names)
         raise PreflightError(as_text(examined.findings), hint=hint)
 
     accepted = [host for host in hosts if host.name not in refused]
@@ -89,7 +89,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
         state,
         hosts,
         warnings=warnings,
-        existing=network.existing_nodes,
+        existing=network.inherited_settings,
         build=build,
         to_boot=to_boot,
         rejoins=rejoins,

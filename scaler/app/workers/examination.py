@@ -84,7 +84,7 @@ def examine(
         build_task = pool.submit(installer.prepare_build, session, state, candidates, progress, joining=bool(joining))
         network_task = pool.submit(networks.inspect, session, state, without=candidate_names)
         wait_for_network = partial(_network_after_build, network_task, build_task)
-        progress(f"examining {host_list(candidate_names)}")
+        progress("examining " + host_list(candidate_names))
         power_readings = {} if booted else power.read_all(session.cluster, joining)
         probed = _probe(session, state, candidates, power_readings, model, wait_for_network)
 

@@ -139,7 +139,7 @@ class Uploader:
         self._clock = context.clock
         self._cluster_journals = dict(initial_download.stored) if initial_download else {}
         self._redacted_journal = _RedactedJournal()
-        self._secret_version = ""
+        self._secret_resource_version = ""
         self._sort_time = context.clock.now()
         self._upload_error: ScalerError | None = None
         self._last_attempt_at = -math.inf
@@ -211,7 +211,9 @@ class Uploader:
         self._redacted_journal.update(self._journal.recorded)
 
         def write() -> StoredJournal:
-            return self._redacted_journal.write(self._kube, self._sort_time, self._secret_version, needed=needed)
+            return self._redacted_journal.write(
+                self._kube, self._sort_time, self._secret_resource_version, needed=needed
+            )
 
         try:
             stored = retry(self._clock, write, when=lambda e: not isinstance(e, _REFUSALS), attempts=attempts)
@@ -219,7 +221,7 @@ class Uploader:
             self._upload_error = e
         else:
             self._upload_error = None
-            self._secret_version = stored.version
+            self._secret_resource_version = stored.version
             self._cluster_journals[stored.run] = stored
         self._last_attempt_at = self._clock.monotonic()
         return self._upload_error is None
@@ -294,7 +296,7 @@ class Uploader:
 
     def _delete_outdated_upload(self, run: str) -> None:
         """Delete the earlier upload of ``run`` if the API refuses to update it: it shows the run as unfinished."""
-        was_uploaded_before = bool(self._secret_version)
+        was_uploaded_before = bool(self._secret_resource_version)
         update_was_refused = isinstance(self._upload_error, _REFUSALS)
         if was_uploaded_before and update_was_refused:
             journals.delete(self._kube, run)

@@ -139,7 +139,7 @@ def _must_allow_etcd_restart(session: Session, hosts: Sequence[Host], renewal: R
     if not read.found[first.name].services["etcd"].started:
         return
     state = session.etcd.inspect()
-    if refusal := may_stop.refuse_stop(state, state.at(peer_url(first)), may_stop.RESTART):
+    if refusal := may_stop.refuse_stop_at(state, peer_url(first), may_stop.RESTART):
         raise GuardError(
             f"{first.name}: etcd cannot restart for the new CA: {refusal.text}",
             hint=f"nothing was changed; {refusal.hint}",

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.rejoin import Rejoin
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import ExistingNodes, FromMaster, FromModel, NodeEntries
+    from scaler.plan.plan import FromMaster, FromModel, InheritedSettings, NodeEntries
     from scaler.plan.recipes.add_node import NodeBuild
 
 
@@ -180,7 +180,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     voters: Collection[str],
     allow_even: bool,
     warnings: Sequence[str] = (),
-    existing: ExistingNodes = add_node.NOTHING_INHERITED,
+    existing: InheritedSettings = add_node.NOTHING_INHERITED,
     build: MasterBuild = TEMPLATES,
     addresses: Collection[str] = (),
     rejoins: Mapping[str, Rejoin] = add_node.NO_REJOINS,

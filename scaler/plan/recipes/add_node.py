@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
 from scaler.plan.drain.fates import describe_finalizers
-from scaler.plan.plan import ExistingNodes, Plan, StepSpec
+from scaler.plan.plan import InheritedSettings, Plan, StepSpec
 from scaler.plan.recipes import hooks, together
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
-NOTHING_INHERITED = ExistingNodes()
+NOTHING_INHERITED = InheritedSettings()
 NO_REJOINS: Mapping[str, Rejoin] = {}
 
 
@@ -144,7 +144,7 @@ def plan(
     hosts: Iterable[Host],
     *,
     warnings: Iterable[str] = (),
-    existing: ExistingNodes = NOTHING_INHERITED,
+    existing: InheritedSettings = NOTHING_INHERITED,
     build: NodeBuild = BUILD_FROM_TEMPLATES,
     to_boot: Container[str] = (),
     rejoins: Mapping[str, Rejoin] = NO_REJOINS,

@@ -20,7 +20,7 @@ from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import limit_text
 from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
-from scaler.steps.control_plane.api_servers import READY_SECONDS, must_be_ready, why_not_ready
+from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, why_not_ready
 from scaler.steps.etcd.health import TIMEOUT_SECONDS, peer_url, retry_until_done
 from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
 from scaler.steps.load_balancers import backends
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from scaler.drivers.lb import Balancer
+    from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
@@ -52,12 +53,15 @@ class HostRestart:
     _: KW_ONLY
     stops_member: bool = False
     moves_leader: bool = False
+    # A fault of another member, or an alarm, counts as a failure of this restart.
+    verifies_all_members: bool = False
     # An earlier step or run may have left masters disabled. Otherwise a person disabled them, and that stays.
     may_have_disabled_masters: bool = False
     member_seconds: float = MEMBER_SECONDS
     api_server_seconds: float = READY_SECONDS
     _disabled_in_balancers: list[Balancer] = field(default_factory=list, init=False)
-    _leads_other_members: bool = field(default=False, init=False)
+    _etcd_before: EtcdState | None = field(default=None, init=False)
+    _other_ready_masters: list[Host] = field(default_factory=list, init=False)
 
     @property
     def is_master(self) -> bool:
@@ -73,14 +77,13 @@ class HostRestart:
         """Return why the host must not stop now, or None if it may. A subclass may add reasons."""
         if self.stops_member:
             etcd_state = self.context.etcd.inspect()
-            member = etcd_state.at(peer_url(self.host))
-            if etcd_refusal := may_stop.refuse_stop(etcd_state, member, self.policy):
+            # The later parts of the sequence compare with this state.
+            self._etcd_before = etcd_state
+            if etcd_refusal := may_stop.refuse_stop_at(etcd_state, peer_url(self.host), self.policy):
                 return etcd_refusal
-            # Remembered for take_out, which then need not read etcd again.
-            self._leads_other_members = member == etcd_state.leader and len(etcd_state.voting_members) > 1
 
         if self.is_master and self.policy.needs_all_others:
-            return self._refuse_unready_masters()
+            return self.refuse_unready_masters()
         # The last master that is up needs no check here: backends.disable refuses to disable it.
         return None
 
@@ -107,7 +110,7 @@ class HostRestart:
         the API does not answer without the host, the host is enabled again and the error is raised.
         """
         self.wait_until_safe_to_stop()
-        if self.moves_leader and self._leads_other_members:
+        if self.moves_leader and self._leads_other_members():
             MOVE_ETCD_LEADER.apply(self.context, [self.host])
         if not self.is_master:
             return False
@@ -122,6 +125,7 @@ class HostRestart:
         except ScalerError:
             backends.enable(self.context, self._disabled_in_balancers, self.host)
             raise
+        self._other_ready_masters = self._find_other_ready_masters()
         return True
 
     def finish(self, action: Callable[[], None], remedy: Remedy | None = None) -> Failures:
@@ -151,7 +155,7 @@ class HostRestart:
             must_be_ready(self.context, self.host, timeout=self.api_server_seconds)
 
     def wait_for_member(self) -> None:
-        """Wait until the stopped member has caught up, and etcd is as healthy as the policy requires."""
+        """Wait until the stopped member has caught up; raises StepError if it does not."""
         if not self.stops_member:
             return
         timeout = self.member_seconds
@@ -160,7 +164,7 @@ class HostRestart:
             log = log_excerpt(self.context, self.host, "etcd.service")
             raise StepError(
                 f"{self.host.name}: etcd is unhealthy after {limit_text(timeout)}: {why_unhealthy}{log}",
-                hint=f"see journalctl -u etcd on {self.host.name}",
+                hint=f"see journalctl -u etcd on {self.host.name}; then run the same command again",
             )
 
     def put_back(self) -> None:
@@ -170,6 +174,10 @@ class HostRestart:
             backends.must_be_up(self.context, self._disabled_in_balancers, self.host)
         # A master that an earlier run left disabled may have become ready only by this restart.
         self.enable_masters_left_disabled()
+        # If another master has failed meanwhile, the run must not continue with the next one.
+        for master in self._other_ready_masters:
+            if not is_ready(self.context, master):
+                must_be_ready(self.context, master)
 
     def enable_masters_left_disabled(self) -> None:
         """Enable the ready masters that an earlier step or run left disabled."""
@@ -187,7 +195,7 @@ class HostRestart:
             raise error
         return remedy(error)
 
-    def _refuse_unready_masters(self) -> may_stop.StopRefusal | None:
+    def refuse_unready_masters(self) -> may_stop.StopRefusal | None:
         """Refuse if the API server of another master is not ready."""
         reasons = []
         for master in hosts_except(self.context.masters, {self.host.name}):
@@ -196,13 +204,35 @@ class HostRestart:
                 reasons.append(f"the API server of {master.name} is not ready: {why}")
         return may_stop.StopRefusal("; ".join(reasons)) if reasons else None
 
+    def _find_other_ready_masters(self) -> list[Host]:
+        """Return the other masters that stay in the cluster, and whose API server is ready."""
+        leaving_names = {host.name for host in self.context.plan.leaving}
+        other_masters = hosts_except(self.context.masters, {self.host.name, *leaving_names})
+        return [master for master in other_masters if is_ready(self.context, master)]
+
+    def _leads_other_members(self) -> bool:
+        """Return whether the guard found the host's member to be the leader of several voting members."""
+        state = self._etcd_before
+        if state is None or state.leader is None or len(state.voting_members) == 1:
+            return False
+        return peer_url(self.host) in state.leader.peer_urls
+
     def _why_member_is_not_back(self) -> str:
-        """Return what is wrong with the host's member, or else with etcd as a whole; empty if nothing is."""
+        """Return why the host's member does not serve yet; empty if it does."""
         state = self.context.etcd.inspect()
-        member = state.at(peer_url(self.host))
-        if member is not None:
-            fault = may_stop.why_not_serving(state, member)
-            if fault:
+        own_member = state.at(peer_url(self.host))
+        if own_member:
+            awaited_members = [own_member]
+        elif self._etcd_before:
+            # The member has another URL, so it can be any of those that were healthy.
+            awaited_members = [member for member in state.voting_members if member.id in self._etcd_before.healthy]
+        else:
+            awaited_members = list(state.voting_members)
+
+        for member in awaited_members:
+            if fault := may_stop.why_not_serving(state, member):
                 return state.why.get(member.id) or fault
+        if not self.verifies_all_members:
+            return ""
         refusal = may_stop.refuse_stop(state, None, self.policy)
         return refusal.text if refusal else ""

@@ -237,7 +237,7 @@ def wait_until_stable(
     )
     # every=0, because watch.poll sleeps between its reads.
     if refusal := wait_while(clock, watch.poll, timeout=timeout + min_stable_seconds, every=0):
-        raise _unstable_error(refusal, leaving_urls)
+        raise _unstable_error(refusal, leaving_urls, timeout)
     return watch.stable_samples[-1].state
 
 
@@ -267,6 +267,7 @@ class _StabilityWatch:
         self._min_stable_seconds = min_stable_seconds
         # The peer URLs of the members to remove; None if a member is to be added.
         self._leaving_urls = leaving_urls
+        self._timeout = timeout
         self._deadline = clock.monotonic() + scaled(timeout)
         # The pause before the next read of etcd.
         self._pause_seconds = 0.0
@@ -285,7 +286,7 @@ class _StabilityWatch:
 
         if isinstance(result, EtcdRefusal):
             if result.reason in _PERMANENT_REASONS or now >= self._deadline:
-                raise _unstable_error(result, self._leaving_urls)
+                raise _unstable_error(result, self._leaving_urls, self._timeout)
             self.stable_samples.clear()
             self._pause_seconds = READ_INTERVAL_SECONDS
             return result
@@ -333,11 +334,11 @@ def _raft_term(state: EtcdState) -> int:
     return max((status.header.raft_term for status in state.status.values()), default=-1)
 
 
-def _unstable_error(refused: EtcdRefusal, leaving_urls: Collection[str] | None) -> UnstableError:
+def _unstable_error(refused: EtcdRefusal, leaving_urls: Collection[str] | None, timeout: float) -> UnstableError:
     """Return the error for a refusal; ``leaving_urls`` are the peer URLs of a removal, and None for an addition."""
     state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
     change = "add" if leaving_urls is None else "remove"
-    waited = "" if refused.reason in _PERMANENT_REASONS else f"; waited {limit_text(TIMEOUT_SECONDS)}"
+    waited = "" if refused.reason in _PERMANENT_REASONS else f"; waited {limit_text(timeout)}"
     return UnstableError(
         f"{state}, cannot {change} a member: {refused.text}{waited}",
         reason=refused.reason,

@@ -119,4 +119,33 @@ def test_a_reboot_is_refused_if_its_partner_fails_after_the_plan(
     result = run_json("reboot", host, "--yes")
 
     assert result["exit_code"] == 9, result
-    assert (result["data"]["failed"], cluster.reboots.log) == ({host: naming("cannot go out of service")}, [])
+    assert (result["data"]["failed"], cluster.reboots.log) == ({host: naming(partner)}, [])
+
+
+@pytest.mark.parametrize(("fault", "code"), [("", 0), ("m3 down", 5)])
+def test_a_member_with_an_unknown_peer_url_does_not_count_as_staying(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: str, code: int
+) -> None:
+    cluster = opened(WholeCluster(tmp_path), monkeypatch, tmp_path)
+    cluster.etcd.all[0].url = "https://m1:2380"
+    inflict(cluster.etcd, fault)
+    assert run_json("certs", "renew", "--ca", "--all", "--plan")["exit_code"] == code
+
+
+def test_a_renewal_stops_if_another_master_fails_during_a_restart(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster = WholeCluster(tmp_path)
+    opened(cluster, monkeypatch, tmp_path)
+    messages = []
+
+    def on_event(_: object, event: Event) -> None:
+        messages.append(event.message)
+        if event.message == "m2: restarting kube-apiserver":
+            cluster.power_off("m1")
+
+    monkeypatch.setattr(ProgressPrinter, "on_event", on_event)
+    result = run_json("certs", "renew", "--all", "--yes")
+
+    assert result["data"]["failed"]["m2"] == naming("m1", "not ready")
+    assert "m3: restarting kube-apiserver" not in messages

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
+from scaler.gateways.parallel import catch_error
 from scaler.host.change.renewal import format_like
 from scaler.maintenance.certs.steps import files
 from scaler.maintenance.certs.steps.services import APISERVER, restart_service
@@ -100,8 +101,8 @@ def _load(context: StepContext, host: Host) -> None:
         service = files.read(context, host).services[APISERVER]
         restart.run(lambda: restart_service(context, host, APISERVER, service))
     elif interrupted:
-        # The earlier run may have ended right after the restart.
-        restart.verify()
+        # The earlier run may have ended right after the restart. A master that stays down must not stop a rollback.
+        catch_error(restart.verify)
         restart.put_back()
 
 

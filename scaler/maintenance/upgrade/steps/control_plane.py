@@ -20,8 +20,8 @@ from scaler.steps.base import FixedDescription, NoUndo
 from scaler.steps.control_plane.restart import HostRestart
 from scaler.steps.control_plane.start_control_plane import must_be_healthy
 from scaler.steps.control_plane.validate_apiserver import must_read_and_write
-from scaler.steps.etcd.health import client_url
-from scaler.steps.load_balancers.backends import wait_for_api_endpoint
+from scaler.steps.etcd.health import client_url, peer_url
+from scaler.steps.load_balancers.backends import enable_ready_masters, wait_for_api_endpoint
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
@@ -34,14 +34,25 @@ _RESTORES = "After a failure, restore the previous files."
 
 def why_needed(context: StepContext, host: Host, *, stops_member: bool) -> str:
     """Return why the upgrade of the control plane cannot begin with ``host``; empty if it can."""
-    refusal = None if stops_member else may_stop.refuse_stop(context.etcd.inspect(), None, may_stop.UPGRADE)
-    refusal = refusal or HostRestart(context, host, may_stop.UPGRADE, stops_member=stops_member).refusal()
+    state = context.etcd.inspect()
+    if stops_member:
+        refusal = may_stop.refuse_stop_at(state, peer_url(host), may_stop.UPGRADE)
+    else:
+        refusal = may_stop.refuse_stop(state, None, may_stop.UPGRADE)
+    # Also if the host has only etcd: the API servers are next.
+    refusal = refusal or HostRestart(context, host, may_stop.UPGRADE).refuse_unready_masters()
     return refusal.text if refusal else ""
 
 
 def _member_restart(context: StepContext, host: Host) -> HostRestart:
     return HostRestart(
-        context, host, may_stop.UPGRADE, stops_member=True, moves_leader=True, may_have_disabled_masters=True
+        context,
+        host,
+        may_stop.UPGRADE,
+        stops_member=True,
+        moves_leader=True,
+        verifies_all_members=True,
+        may_have_disabled_masters=True,
     )
 
 
@@ -115,7 +126,7 @@ def _repair_member(context: StepContext, host: Host, cause: ScalerError) -> Fail
     raise StepError(
         f"{cause.message}\nit keeps its new files: "
         "etcd does not start with an older minor once all members have run the new one",
-        hint=f"see journalctl -u etcd on {host.name}; then run the same command again",
+        hint=cause.hint or f"see journalctl -u etcd on {host.name}; then run the same command again",
     ) from cause
 
 
@@ -214,6 +225,8 @@ class RecoverUpgrade(FixedDescription, NoUndo):
             rolled_back |= restart.finish(start, partial(_roll_back, context, host, API_SERVER, restart.verify))
         for reason in rolled_back.values():
             context.warn(reason)
+        # With a member on its own host, the masters become ready only now.
+        enable_ready_masters(context, excluding=())
         wait_for_api_endpoint(context)
         return {}
 

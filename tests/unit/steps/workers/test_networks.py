@@ -9,7 +9,7 @@ import pytest
 from scaler.drivers import cni
 from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import UnreachableError
-from scaler.plan.plan import ExistingNodes, NodeEntries
+from scaler.plan.plan import InheritedSettings, NodeEntries
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
 from scaler.steps.workers import network
 from tests.fakes.context import Fakes, hosts
@@ -135,7 +135,7 @@ def test_objects_that_stay_of_a_removed_node_are_reported_at_the_end(tmp_path: P
     assert fakes.context.later["n1"] == "it is dead; a block stays"
 
 
-WORKING = ExistingNodes(needs_join_step=True, inherited_variables={"kube_proxy_mode": "ipvs"})
+WORKING = InheritedSettings(needs_join_step=True, inherited_variables={"kube_proxy_mode": "ipvs"})
 
 
 def test_the_cnis_step_precedes_the_smoke_tests_if_it_has_work() -> None:
