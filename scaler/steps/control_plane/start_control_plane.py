@@ -44,11 +44,14 @@ class ControlPlaneStarted(FixedDescription, NoUndo):
         # An earlier run may have made a host a backend already. Its API server may restart now, so such hosts are
         # disabled in the load balancers and started one at a time.
         backend_hosts = [host for host in hosts if host.address in backend_addresses]
+        # Record them first: some load balancer drivers rewrite the backends from the masters in service.
         _record_as_in_service(context, backend_hosts)
+
         failures: Failures = {}
         for host in backend_hosts:
             balancers_to_reenable = disable(context, host)
             failures |= _start(context, [host], balancers_to_reenable)
+
         new_hosts = [host for host in hosts if host not in backend_hosts]
         if new_hosts:
             failures |= _start(context, new_hosts, balancers_to_reenable=())
@@ -86,6 +89,8 @@ def _start(context: StepContext, hosts: Sequence[Host], balancers_to_reenable: S
     installer = context.installer.masters
 
     def prepare_restart(host: Host) -> None:
+        # The API server may still run from its test start, with other --etcd-servers. The installer stops it
+        # if install_hosts would not restart it.
         installer.prepare_restart(context.ssh, host, etcd_servers[host.name])
 
     failures = failures_on(hosts, prepare_restart)

@@ -43,7 +43,7 @@ class ApiserverValidated(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the API servers and test them, in parallel."""
-        # Meanwhile, send a node's binaries and images to the masters that will also be nodes.
+        # In the background, send a node's binaries and images to the masters that will also be nodes.
         new_nodes = [host for host in hosts if _becomes_node(context, host)]
         send_ahead.start_for_nodes(context, new_nodes)
         # Each API server gets the client URLs of the etcd members on the other hosts.
@@ -59,12 +59,13 @@ class ApiserverValidated(FixedDescription):
             must_read_and_write(context, host)
             etcd_runs_on_masters = context.own_etcd
             if etcd_runs_on_masters:
-                # The API server may stop now: a later step starts it with the local etcd member in --etcd-servers.
+                # The API server was started only for this test, so the installer may stop it. A later step starts it
+                # with the host's own etcd member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)
 
         started_hosts = hosts_except(hosts, failures)
         failures |= failures_on(started_hosts, test)
-        # Wait for the transfers now: a host must not serve files to others once it is a member of etcd.
+        # During the transfers, new hosts serve files to each other. That must end before they join etcd.
         send_ahead.wait_for_transfers(context, hosts)
         return failures
 
@@ -78,6 +79,7 @@ class ApiserverValidated(FixedDescription):
 
 def _becomes_node(context: StepContext, host: Host) -> bool:
     """Return whether the plan has a step that makes ``host`` a Kubernetes node."""
+    # hosts_of returns the names of the hosts that get a step with this tag.
     return host.name in context.plan.hosts_of("adds-node")
 
 
@@ -101,6 +103,7 @@ def _must_be_reachable(context: StepContext, host: Host, new_masters: Sequence[H
     # Load balancers that run on every worker are not tested.
     runs_on_every_worker = driver.everywhere
     if not runs_on_every_worker:
+        # balancer.host is None if scaler does not know where the load balancer runs.
         client_hosts += [balancer.host for balancer in serving_balancers(context) if balancer.host]
     other_hosts_by_name = {client.name: client for client in client_hosts if client.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
@@ -121,6 +124,7 @@ def must_read_and_write(context: StepContext, host: Host) -> None:
     try:
         direct_client.create([config_map])
         try:
+            # context.kube connects to api_endpoint, the address of the load balancer.
             if not context.kube.find(resources.CONFIG_MAPS, name, namespace=NAMESPACE):
                 raise StepError(f"a ConfigMap that was created through {host.name} is not found through api_endpoint")
         finally:

@@ -79,12 +79,15 @@ class UncordonNodes(NoUndo):
         # Remove the annotations that name the run and hold the node's state before the join.
         context.kube.annotate(names, {RUN_ANNOTATION: None, BEFORE_ANNOTATION: None})
         try:
-            # Delete the ConfigMaps that kept the labels and taints of the hosts while they were on standby.
-            labels_and_taints = context.plan.marks
-            kept_marks.forget(context.kube, labels_and_taints, hosts)
+            # While a removed host waits for reuse (on standby), a ConfigMap keeps its labels and taints.
+            # The Node has them again, so delete that ConfigMap.
+            labels_and_taints_by_host = context.plan.marks
+            kept_marks.forget(context.kube, labels_and_taints_by_host, hosts)
         except ScalerError as e:
             context.warn(f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}")
         if context.cluster.settings.verify_daemonsets == "warn":
+            # New workers of a pool may join with a startup taint, which delays DaemonSet pods.
+            # The report then waits for those pods before it warns.
             startup_taint_candidates = startup_taint.candidates(context.plan)
             were_tainted = bool(startup_taint_candidates)
             daemon_pods.report(context, names, were_tainted=were_tainted)
@@ -97,13 +100,14 @@ def _uncordon_and_summarize(context: StepContext, names: Sequence[str]) -> str:
     Return the step's result line if any node stays cordoned, and otherwise an empty string.
     """
     # New nodes may be copies of an existing node, the reference node. If that is cordoned, they stay cordoned too.
+    # cordoned_like is then the reference node's name, and otherwise empty.
     cordoned_reference_node = node_installer(context.plan).cordoned_like
     if cordoned_reference_node:
         return f"Nodes left cordoned, like {cordoned_reference_node}"
     # A host rejoins if it was a node of the cluster before this run.
     rejoins = context.plan.rejoins
-    cordoned_rejoining_names = [name for name, rejoin in rejoins.items() if rejoin.stays_cordoned]
-    kept_cordoned = [name for name in cordoned_rejoining_names if name in names]
+    kept_cordoned_in_whole_plan = [name for name, rejoin in rejoins.items() if rejoin.stays_cordoned]
+    kept_cordoned = [name for name in kept_cordoned_in_whole_plan if name in names]
     if len(kept_cordoned) == len(names):
         return "Nodes left cordoned"
     context.kube.uncordon(name for name in names if name not in kept_cordoned)

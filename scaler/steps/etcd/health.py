@@ -92,16 +92,19 @@ def quorum_members(state: EtcdState, own_member_ids: Collection[int]) -> list[qu
     """Return the members as input for the quorum calculation; scaler added the members with ``own_member_ids``."""
     members = []
     for member in state.members:
-        name = member.called
+        display_name = member.called
         is_healthy = member.id in state.healthy
         added_by_scaler = member.id in own_member_ids
-        members.append(quorum.MemberHealth(name, voter=not member.learner, healthy=is_healthy, ours=added_by_scaler))
+        members.append(
+            quorum.MemberHealth(display_name, voter=not member.learner, healthy=is_healthy, ours=added_by_scaler)
+        )
     return members
 
 
 def addition_refusal(state: EtcdState, own_member_ids: Collection[int]) -> EtcdRefusal | None:
     """Return why no member may be added now, or None; scaler added the members with ``own_member_ids``."""
     members = quorum_members(state, own_member_ids)
+    # The member does not exist yet, so its name is a placeholder.
     addition = quorum.MemberChange(verb="add", name="new")
     if why_unsafe := quorum.refusal(members, addition):
         return EtcdRefusal(_refusal_reason(members), why_unsafe)
@@ -146,6 +149,7 @@ def largest_quota(quotas: Iterable[int]) -> int:
     all_quotas = list(quotas)
     unlimited_quotas = [quota for quota in all_quotas if quota < 0]
     if unlimited_quotas:
+        # All negative quotas mean the same, so any of them would do.
         return max(unlimited_quotas)
     return max(all_quotas, default=QUOTA_BYTES)
 
@@ -200,7 +204,7 @@ def _refusal_reason(members: Collection[quorum.MemberHealth]) -> Reason:
 
 def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal | None:
     """Return a refusal if one of ``voters`` has an alarm or lags behind, or if etcd has no leader; else None."""
-    # An alarm counts unless it belongs to a known member outside ``voters``.
+    # Ignore the alarms of the other members, such as learners. An alarm with an unknown member ID still counts.
     ignored_member_ids = {member.id for member in state.members if member not in voters}
     alarms = [alarm for alarm in state.alarms if alarm.member not in ignored_member_ids]
     if alarms:
@@ -235,7 +239,8 @@ def wait_until_stable(
     watch = _StabilityWatch(
         etcd, clock, own_member_ids, min_stable_seconds=min_stable_seconds, leaving_urls=leaving_urls, timeout=timeout
     )
-    # every=0, because watch.poll sleeps between its reads.
+    # watch.poll raises if etcd is unhealthy after ``timeout``. The longer limit here lets a stable period that
+    # began just in time run to its end. every=0, because watch.poll sleeps between its reads.
     if refusal := wait_while(clock, watch.poll, timeout=timeout + min_stable_seconds, every=0):
         raise _unstable_error(refusal, leaving_urls, timeout)
     return watch.stable_samples[-1].state
@@ -268,6 +273,7 @@ class _StabilityWatch:
         # The peer URLs of the members to remove; None if a member is to be added.
         self._leaving_urls = leaving_urls
         self._timeout = timeout
+        # scaled multiplies the timeout by the user's timeout_factor.
         self._deadline = clock.monotonic() + scaled(timeout)
         # The pause before the next read of etcd.
         self._pause_seconds = 0.0
@@ -281,25 +287,26 @@ class _StabilityWatch:
         """
         self._clock.sleep(self._pause_seconds)
         read_started_at = self._clock.monotonic()
-        result = _read_state_or_refusal(self._etcd, self._own_member_ids, self._leaving_urls)
+        state_or_refusal = _read_state_or_refusal(self._etcd, self._own_member_ids, self._leaving_urls)
         now = self._clock.monotonic()
 
-        if isinstance(result, EtcdRefusal):
-            if result.reason in _PERMANENT_REASONS or now >= self._deadline:
-                raise _unstable_error(result, self._leaving_urls, self._timeout)
+        if isinstance(state_or_refusal, EtcdRefusal):
+            if state_or_refusal.reason in _PERMANENT_REASONS or now >= self._deadline:
+                raise _unstable_error(state_or_refusal, self._leaving_urls, self._timeout)
             self.stable_samples.clear()
             self._pause_seconds = READ_INTERVAL_SECONDS
-            return result
+            return state_or_refusal
 
-        state = result
+        state = state_or_refusal
         self._record(_Sample(state=state, read_at=now))
+        # stable_samples holds only the samples since the last refusal or election.
         stable_seconds = now - self.stable_samples[0].read_at
         remaining_seconds = self._needed_seconds(state) - stable_seconds
         if remaining_seconds <= 0:
             return None
         self._pause_seconds = _next_pause(remaining_seconds, read_seconds=now - read_started_at)
-        # etcd is healthy, but not yet for long enough. The user sees this text only if that is still so at the
-        # timeout, which means that elections kept restarting the count.
+        # etcd is healthy, but not yet for long enough. The text is shown only if the wait times out in this state.
+        # That happens when elections, each of which raises the raft term, keep restarting the stable period.
         return EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
     def _record(self, sample: _Sample) -> None:
@@ -446,6 +453,7 @@ class WaitForEtcd(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
+        # STABLE_AT is the time at which planning found etcd stable; minus infinity means never.
         checked_during_planning_at = context[STABLE_AT]
         seconds_since_check = context.clock.monotonic() - checked_during_planning_at
         was_just_checked = seconds_since_check < FRESH_SECONDS

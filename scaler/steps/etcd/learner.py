@@ -46,7 +46,8 @@ _REQUESTED_PEER_URLS = RunState[set[str]](
 def restore_start_timeout(context: StepContext, host: Host) -> None:
     """Restore the timeout of etcd's starts on ``host``; raises StepError if that fails.
 
-    Call this only after the start has ended: daemon-reload would also limit a start that is in progress.
+    systemd's timeout is disabled for a learner's first start. Call this only after that start has ended: the restored
+    timeout would also apply to a start in progress.
     """
     _set_start_timeout(context, host, unlimited=False)
 
@@ -143,6 +144,7 @@ def _find_or_add_member(context: StepContext, host: Host) -> Member:
     url = peer_url(host)
     existing_member = _find_member(context, url)
     if existing_member is not None:
+        # An earlier run may have added the member. Refuse a learner that scaler did not add.
         _must_not_be_foreign_learner(context, host, existing_member)
         context[_REQUESTED_PEER_URLS].add(url)
         return existing_member
@@ -192,7 +194,10 @@ class StartLearner(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Configure and start etcd on each host, and wait until etcd lists the member as started."""
         for host in hosts:
+            # etcd is ready only once it has the leader's data, which can take longer than systemd's start timeout.
+            # A later step restores the timeout.
             _set_start_timeout(context, host, unlimited=True)
+            # install_hosts waits only briefly for the unit; the start then continues in the background.
             if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_WAIT_SECONDS):
                 raise StepError(f"{host.name}: {failures[host.name]}")
             why_unstarted = partial(_why_unstarted, context, host)
@@ -209,6 +214,7 @@ def _why_unstarted(context: StepContext, host: Host) -> str:
     member = _find_member(context, peer_url(host))
     if member is None:
         return "it is no longer in etcd's list"
+    # etcd lists a member without a name until the member has started.
     has_started = bool(member.name)
     return "" if has_started else "etcd lists it as unstarted"
 

@@ -108,8 +108,10 @@ class _CatchUpWatch:
         except StepError:
             raise
         except ScalerError as e:
+            # Unlike a StepError, a failed read of etcd may be temporary, so polling continues.
             self._caught_up_streak = 0
             situation = e.message
+        # A learner shows no progress while it loads the received database, so that time is added.
         limit_seconds = self._context.cluster.settings.etcd_stall_seconds + self._database_load_seconds
         stalled_seconds = self._context.clock.monotonic() - self._last_progress_at
         if stalled_seconds > limit_seconds:
@@ -139,6 +141,7 @@ class _CatchUpWatch:
         learner_status = state.status.get(member.id)
         if learner_status is None:
             self._caught_up_streak = 0
+            # A learner does not answer while it receives the leader's database, so its disk writes count as progress.
             self._track_disk_writes(leader_status.db_size)
             return "the learner does not answer"
         self._track_term(leader, leader_status.header.raft_term)

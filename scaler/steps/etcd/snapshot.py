@@ -38,6 +38,7 @@ def save(
     StepError is raised. ``before_upgrade_from`` names the cluster's old versions if an upgrade follows.
     """
     statuses = etcd.status(etcd.members()).values()
+    # If no member answers, an empty status stands in.
     newest_status = max(statuses, key=lambda status: status.header.revision, default=MemberStatus())
     try:
         saved = etcd.snapshot(target, progress)
@@ -49,6 +50,7 @@ def save(
         raise StepError(
             f"the snapshot has revision {saved.revision}, etcd was at {newest_status.header.revision} before it"
         )
+    # The UID of the kube-system namespace identifies the Kubernetes cluster.
     kube_system_uid = snapshots.uid_in(target)
     record = snapshots.SnapshotRecord(
         cluster=cluster,
@@ -98,14 +100,14 @@ class SnapshotSaved(NoUndo):
 
 def _changes_versions(plan: Plan) -> bool:
     """Return whether ``plan`` changes the cluster's versions."""
-    # Only a kind of plan that changes versions has the import path of a function that reads the old versions.
+    # snapshot_versions is set only for upgrades. It names the "module:function" that reads the old versions.
     version_reader_path = plan.kind.snapshot_versions
     return bool(version_reader_path)
 
 
 def _versions_before_upgrade(context: StepContext) -> str:
     """Return the versions from which the run upgrades the cluster; empty if the run changes no version."""
-    # A kind of plan that changes versions has the import path of a function that reads them.
+    # snapshot_versions is set only for upgrades. It names the "module:function" that reads the old versions.
     version_reader_path = context.plan.kind.snapshot_versions
     if version_reader_path is None:
         return ""

@@ -46,7 +46,7 @@ def driver_clients(context: StepContext) -> BalancerClients:
 
 
 def playbook_runner(context: StepContext) -> Play:
-    """Return the function with which a driver runs playbooks."""
+    """Return the function with which a driver runs a playbook; that function returns each host's failure."""
 
     def play(
         playbook: str, group: str, hosts: Sequence[Host], variables: dict[str, dict[str, Any]], *, check: bool
@@ -60,8 +60,8 @@ def _cluster_with_new_masters(context: StepContext) -> Cluster:
     """Return a copy of the cluster that also has the masters that serve already, but are not in the inventory yet."""
     inventory_masters = context.cluster.masters
     serving_masters = context.masters
-    masters = {host.name: host for host in (*inventory_masters, *serving_masters)}
-    return context.cluster.model_copy(update={"masters": tuple(masters.values())})
+    masters_by_name = {host.name: host for host in (*inventory_masters, *serving_masters)}
+    return context.cluster.model_copy(update={"masters": tuple(masters_by_name.values())})
 
 
 def reachable_balancers(context: StepContext, skipped_names: Collection[str] = ()) -> list[Balancer]:
@@ -84,19 +84,20 @@ def read_backends(context: StepContext, skipped_names: Collection[str] = ()) -> 
     def read_backends_of(name: str) -> tuple[Backend, ...]:
         return driver.serving(lb_clients, balancers[name])
 
-    results = run_each(balancers, read_backends_of)
+    backends_or_errors = run_each(balancers, read_backends_of)
 
     backends = {}
-    errors = {}
-    for name, result in results.items():
+    errors_of_down_balancers = {}
+    for name, result in backends_or_errors.items():
         if not isinstance(result, ScalerError):
             backends[name] = result
         elif _may_be_down(context, balancers[name], result):
-            errors[name] = result
+            errors_of_down_balancers[name] = result
         else:
             raise result
-    if errors:
-        leave_out(context, errors)
+    if errors_of_down_balancers:
+        # Skip these load balancers for the rest of the run; this raises an error if clients still use them.
+        leave_out(context, errors_of_down_balancers)
     return backends
 
 
@@ -143,14 +144,14 @@ def suppress_error_if_down(context: StepContext, balancer: Balancer, *, reloads:
     try:
         yield
     except ScalerError:
-        # Only a load balancer with a known host, in a cluster that exists already, can be left out.
+        # Only a load balancer with a known host, in a cluster that exists already, can be skipped.
         if balancer.host is None or context.plan.creates_cluster:
             raise
         configuration_may_be_faulty = reloads and not _is_unreachable(context, balancer.host)
         if configuration_may_be_faulty:
             raise
-        was_left_out = _leave_out_if_down(context, balancer)
-        if not was_left_out:
+        is_down = _leave_out_if_down(context, balancer)
+        if not is_down:
             raise
 
 
@@ -282,8 +283,9 @@ def _on_each_balancer(context: StepContext, balancers: Sequence[Balancer], work:
         with suppress_error_if_down(context, by_name[name]):
             work(by_name[name])
 
-    results = run_each(by_name, work_on, at_once=_max_parallel_changes(driver_of(context)))
-    for result in results.values():
+    # The value is None for a load balancer without an error.
+    errors_by_name = run_each(by_name, work_on, at_once=_max_parallel_changes(driver_of(context)))
+    for result in errors_by_name.values():
         if isinstance(result, ScalerError):
             raise result
 
@@ -316,11 +318,12 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
         # suppress_error_if_down has swallowed the error of a load balancer that is down.
         return _DisableOutcome.NOT_NEEDED
 
-    results = run_each(balancers, try_to_disable, at_once=_max_parallel_changes(driver_of(context)))
-    disabled_in = [balancers[name] for name, result in results.items() if result is _DisableOutcome.DISABLED]
+    outcomes_or_errors = run_each(balancers, try_to_disable, at_once=_max_parallel_changes(driver_of(context)))
+    disabled_in = [balancers[name] for name, result in outcomes_or_errors.items() if result is _DisableOutcome.DISABLED]
+    # A load balancer disables the master only if it has another backend that is up.
     has_other_backend_somewhere = bool(disabled_in)
     refusals = []
-    for name, result in results.items():
+    for name, result in outcomes_or_errors.items():
         if isinstance(result, ScalerError):
             refusals.append(result.message)
         elif result is _DisableOutcome.ONLY_BACKEND and has_other_backend_somewhere:
@@ -347,6 +350,7 @@ def _disable_in_balancer(context: StepContext, balancer: Balancer, master: Host)
     if not another_is_up:
         another_is_up = _enable_others(context, balancer, master)
     if another_is_up:
+        # Disable the master: it gets no new connections.
         driver.set_aside(lb_clients, balancer, context.masters, master)
         return _DisableOutcome.DISABLED
     other_staying_addresses = addresses - {master.address} - _leaving_addresses(context)
@@ -396,11 +400,13 @@ def enable_ready_masters(context: StepContext, *, excluding: Sequence[Host]) -> 
     lb_clients = driver_clients(context)
     leaving_names = {host.name for host in excluding}
     ready_masters = [master for master in hosts_except(context.masters, leaving_names) if is_ready(context, master)]
+    # A load balancer has the name of its host, so this skips the load balancers on leaving hosts.
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
 
     def enable_in(name: str) -> None:
         _enable_unless_up(context, lb_clients, balancers[name], ready_masters)
 
+    # run_each returns the errors instead of raising them.
     run_each(balancers, enable_in, at_once=_max_parallel_changes(driver))
 
 
@@ -409,6 +415,7 @@ def _enable_unless_up(
 ) -> None:
     """Try to enable each of ``masters`` that is not up in ``balancer``; a StepError skips only that master."""
     driver = driver_of(context)
+    # driver.serving returns all backends, also those that are down.
     backends = driver.serving(lb_clients, balancer)
     is_up_by_address = {backend.address: backend.up for backend in backends}
     masters_to_enable = [master for master in masters if not is_up_by_address.get(master.address)]
@@ -427,6 +434,7 @@ def forget_removed_masters(context: StepContext, leaving: Sequence[Host]) -> Non
     driver = driver_of(context)
     lb_clients = driver_clients(context)
     leaving_names = {host.name for host in leaving}
+    # A load balancer has the name of its host, so this skips the load balancers on leaving hosts.
     balancers = {balancer.name: balancer for balancer in reachable_balancers(context, leaving_names)}
     if not leaving or not balancers:
         return
@@ -434,9 +442,9 @@ def forget_removed_masters(context: StepContext, leaving: Sequence[Host]) -> Non
     def read_backends_of(name: str) -> tuple[Backend, ...]:
         return driver.serving(lb_clients, balancers[name])
 
-    results = run_each(balancers, read_backends_of)
+    backends_or_errors = run_each(balancers, read_backends_of)
     backend_addresses: set[str] = set()
-    for result in results.values():
+    for result in backends_or_errors.values():
         if isinstance(result, ScalerError):
             # A load balancer that cannot be read may still have the leaving masters.
             return
