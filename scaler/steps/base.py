@@ -96,6 +96,7 @@ class StepContext(RunContext):
         super().finish()
         advice_by_balancer = member_lists.balancer_advice(self.plan, self.cluster, self.balancers_down)
         for name, advice in advice_by_balancer.items():
+            # The run's result lists postponed work for the operator.
             self.postpone(name, advice)
 
     def clock_difference(self) -> float:
@@ -134,6 +135,7 @@ class StepContext(RunContext):
 
 def failures_on(hosts: Iterable[Host], work: Callable[[Host], None]) -> Failures:
     """Run ``work`` for all ``hosts`` in parallel; return the error, with its hint, of each host on which it failed."""
+    # on_each catches errors: each host's name maps to its ScalerError, or to None if the work succeeded.
     errors = on_each(hosts, work)
     return {name: error.with_hint for name, error in errors.items() if error}
 
@@ -163,23 +165,25 @@ def run_playbook(
 ) -> Failures:
     """Run ``playbook`` on ``hosts`` of ``group`` with the cluster's settings; return each host's failure.
 
-    With ``check`` nothing is changed, as with ``ansible-playbook --check``. ``results`` receives the result of each
-    host's last run. If the connection to a host is lost, scaler waits for the host and runs the playbook there again: a
-    task that is still running is not started a second time, its result is collected.
+    ``host_variables`` override each host's variables from the inventory. With ``check`` nothing is changed, as with
+    ``ansible-playbook --check``. ``results`` receives the result of each host's last attempt.
+
+    If the connection to a host is lost, scaler waits for the host and makes another attempt there: a task that is still
+    running is not started a second time, its result is collected.
     """
     pending = list(hosts)
-    variables_by_host = {
+    inventory_with_overrides = {
         host.name: _inventory_variables(context, host) | host_variables.get(host.name, {}) for host in pending
     }
-    variables = _play_variables(context)
+    common_variables = _play_variables(context)
     failures: Failures = {}
     for _ in range(PLAYBOOK_ATTEMPTS):
         host_runs = context.playbooks.run(
             playbook,
             pending,
-            variables,
+            common_variables,
             group=group,
-            host_variables=variables_by_host,
+            host_variables=inventory_with_overrides,
             progress=context.say,
             check=check,
         )
@@ -190,9 +194,11 @@ def run_playbook(
         if results is not None:
             results |= host_runs
         _update_failures(failures, host_runs)
+
         disconnected_names = {name for name, host_run in host_runs.items() if host_run.lost}
+        # context.answered names the hosts that this scaler command has reached. Add the hosts that stayed connected.
         context.answered.update(host_runs.keys() - disconnected_names)
-        # Wait only for hosts that have answered earlier in this run.
+        # Wait for a disconnected host only if it was reached before. A host that never answered keeps its failure.
         names_to_wait_for = disconnected_names.intersection(context.answered)
         hosts_to_wait_for = [host for host in pending if host.name in names_to_wait_for]
         pending, host_key_failures = _reconnect(context, hosts_to_wait_for)
@@ -235,10 +241,10 @@ def _reconnect(context: StepContext, lost: Sequence[Host]) -> tuple[list[Host], 
     """Wait for the ``lost`` hosts; return the hosts that answer again, and a failure for each changed host key."""
     for host in lost:
         context.say(f"lost connection to {host.name}; retrying for {context.cluster.settings.reconnect_seconds} s")
-    # ssh.run itself retries the connection.
-    responses = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
-    reconnected = [host for host in lost if not isinstance(responses[host.name], ScalerError)]
-    host_key_failures = {name: error.with_hint for name, error in responses.items() if isinstance(error, HostKeyError)}
+    # ssh.run itself retries the connection. A host's outcome is the command's result, or the error that was raised.
+    outcomes = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
+    reconnected = [host for host in lost if not isinstance(outcomes[host.name], ScalerError)]
+    host_key_failures = {name: error.with_hint for name, error in outcomes.items() if isinstance(error, HostKeyError)}
     return reconnected, host_key_failures
 
 

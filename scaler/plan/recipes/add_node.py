@@ -60,7 +60,7 @@ def join_steps(
     The smoke tests run on ``names_to_verify``, by default on ``names``. The hosts in ``to_boot`` could not be
     inspected and may still have the pod network of an earlier Node, so their pod network is reset.
     """
-    # A host that rejoins still has a node installed. If it keeps its files, its kubelet is only restarted.
+    # A host that rejoins was a node before, and still has a kubelet. If it keeps its files, that is only restarted.
     rejoining = [name for name in names if name in rejoins]
     to_restart = [name for name in rejoining if rejoins[name].keeps_files]
     to_install = [name for name in names if name not in to_restart]
@@ -69,6 +69,7 @@ def join_steps(
     to_reset = [name for name in names if name in with_stale_network or name in to_boot]
     *preparing_steps, install_step = build.steps
 
+    # together(hosts, *steps) plans each step for all these hosts at once, and nothing if there are no hosts.
     steps = together(names, "nodes_registered")
     for step in preparing_steps:
         # Every node needs its routes and /etc/hosts entries, also a node that keeps its files.
@@ -83,6 +84,7 @@ def join_steps(
     steps += together(to_reset, "pod_network_reset")
     to_verify = names_to_verify or names
     steps += together(to_verify, "join_verified")
+    # Uncordon the nodes only after the smoke tests.
     steps += together(names, "nodes_opened")
     return steps
 
@@ -152,14 +154,16 @@ def plan(
     """Return the plan that makes ``hosts`` workers; empty if all of them are workers already.
 
     The hosts in ``to_boot`` do not answer yet, so preflight is a step of the plan. The hosts in ``rejoins`` still have
-    a node installed. ``existing`` has what new nodes inherit from the existing ones, and ``build`` says how they get
-    their credentials and files.
+    a kubelet from an earlier join. ``existing`` has the settings that new nodes inherit from the existing ones, and
+    ``build`` says how they get their credentials and files.
     """
     hosts_by_name = {host.name: host for host in hosts}
     host_states = {name: node_state(host, cluster, state) for name, host in hosts_by_name.items()}
     # A host that rejoins needs the steps of a join, whatever the state of its Node.
     for name in rejoins:
         host_states[name] = NodeState.UNFINISHED
+
+    # A present host is a node and in the inventory already. Each other host is either joining or unlisted.
     present = [name for name in hosts_by_name if host_states[name] is NodeState.PRESENT]
     names_to_add = [name for name in hosts_by_name if name not in present]
     joining = [name for name in names_to_add if host_states[name].needs_join]
@@ -193,6 +197,7 @@ def plan(
         untouched=_describe_untouched(state, build, rejoins),
         inherited_variables=existing.inherited_variables,
         from_model=reference_node,
+        # The static routes and /etc/hosts entries for the new nodes.
         entries=build.entries,
         rejoins=dict(rejoins),
     )
@@ -200,7 +205,8 @@ def plan(
 
 def _describe_untouched(state: ClusterState, build: NodeBuild, rejoins: Mapping[str, Rejoin]) -> str:
     """Return the plan's text about the hosts that it does not change."""
-    # If existing hosts get routes or /etc/hosts entries for the new nodes, the entries provide the text.
+    # Existing hosts may get routes or /etc/hosts entries for the new nodes. Those hosts do change, so a narrower
+    # text applies: only their other files and services are untouched. That text is empty if no host gets entries.
     entries_for_new_nodes = build.entries
     untouched_hosts_text = entries_for_new_nodes.untouched if entries_for_new_nodes else ""
     if untouched_hosts_text:
@@ -216,11 +222,11 @@ def _must_have_free_cidrs(cluster: Cluster, state: ClusterState, joining: Sequen
     allocated: list[str] = []
     for node in state.nodes:
         allocated += node.spec.pod_cidrs
-    for network, mask in cluster.settings.node_masks.items():
+    for network, node_prefix_length in cluster.settings.node_masks.items():
         same_family = [cidr for cidr in allocated if _is_ipv6(cidr) == _is_ipv6(network)]
-        # A network is checked only if some Node already has a pod CIDR of its IP family.
+        # If no Node has a pod CIDR of this IP family, the cluster may not allocate any, so the network is not checked.
         if same_family:
-            pod_cidrs.must_hold(network, mask, used=same_family, wanted=len(without_cidr))
+            pod_cidrs.must_hold(network, node_prefix_length, used=same_family, wanted=len(without_cidr))
 
 
 def _is_ipv6(cidr: str) -> bool:
@@ -233,7 +239,10 @@ def _has_cidr(state: ClusterState, name: str) -> bool:
 
 
 def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[str]:
-    """Yield a warning for each existing Node that lacks labels or taints of its pool: scaler did not create it."""
+    """Yield a warning for each ``unlisted`` host whose Node lacks labels or taints of its pool.
+
+    An unlisted host is a node, but not a worker in the inventory. scaler does not change its Node.
+    """
     for host in unlisted:
         node = state.node(host.name)
         if node is None:

@@ -71,5 +71,6 @@ def planned_preparations(plan: AnyPlan) -> dict[str, Preparation | None]:
     for spec in plan.steps:
         if spec.step == _PREPARATION_STEP:
             for name in spec.hosts:
+                # A host that is powered off cannot be inspected during planning, so it has no entry.
                 preparations[name] = spec.preparations.get(name)
     return preparations

@@ -36,8 +36,10 @@ class WriteInventory(NoUndo):
             # The etcd client must know the new members: a later step of this run may remove the only old member.
             context.etcd = context.etcd.including(hosts)
         # The steps for the next host of this run need the updated cluster.
+        # With the old digest, the next write would refuse the file as changed by someone else.
         update: dict[str, object] = {"hosts_digest": digest}
         for group in groups:
+            # Cluster has one field for each inventory group, with the group's name.
             old_members = getattr(cluster, group)
             members_by_name = {host.name: host for host in (*old_members, *hosts)}
             update[group] = tuple(members_by_name.values())
@@ -51,6 +53,7 @@ def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
     etcd_runs_on_masters = cluster.own_etcd
     if plan.adds_to == "masters" and etcd_runs_on_masters:
         groups.add("etcd")
+    # plan.batches returns one item for each step that has the given tag.
     has_step_that_adds_balancer = bool(plan.batches("adds-balancer"))
     if has_step_that_adds_balancer:
         groups.add("loadbalancers")
@@ -62,6 +65,7 @@ def check_additions(plan: Plan, cluster: Cluster) -> None:
     names_to_add = set(plan.hosts_of("adds-to-inventory"))
     hosts = [host for host in plan.hosts if host.name in names_to_add]
     if hosts:
+        # With write=False, this only raises the error that the edit would.
         move_hosts(cluster, hosts, plan.adds_to, write=False)
 
 
@@ -78,6 +82,7 @@ def move_hosts(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bo
         hosts,
         group,
         write=write,
+        # The tool builds the inventory entry of a host that joins in the role of this group.
         entry=lambda host: tool.entry(HostChange(host, joins=True, roles=(group,))),
     )
 
@@ -123,10 +128,11 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
     names_to_remove = set(plan.hosts_of("removes-from-inventory"))
     hosts = [host for host in plan.hosts if host.name in names_to_remove]
     if hosts:
+        # A removed host stays in the file, as a standby host or in its other groups. Only a lost host is deleted.
         kept_in_file, deleted_from_file = _kept_and_deleted(plan, cluster, hosts)
-        groups = _groups_to_leave(plan, cluster)
-        # A dry run of the edit raises the error.
-        inventory.leave(cluster, kept_in_file, deleted_from_file, groups, write=False)
+        groups_to_remove_from = _groups_to_leave(plan, cluster)
+        # inventory.leave removes hosts from groups. With write=False it only raises the error that the edit would.
+        inventory.leave(cluster, kept_in_file, deleted_from_file, groups_to_remove_from, write=False)
 
 
 def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tuple[list[Host], list[Host]]:

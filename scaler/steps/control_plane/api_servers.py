@@ -22,6 +22,7 @@ _PROBE_TIMEOUT_SECONDS = 10
 
 def client_for(context: StepContext, host: Host) -> Kube:
     """Return a client for ``host``'s own API server."""
+    # With master=True, the endpoint is the host's own address, not the load balancer's.
     own_endpoint = context.cluster.settings.endpoint_for(host, master=True)
     return context.kube.at(own_endpoint)
 

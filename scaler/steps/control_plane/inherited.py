@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str, tuple[str, ...]]:
-    """Return the names that the serving certificates of all running hosts, except ``host``, have in common.
+    """Return the SANs that the serving certificates of all running hosts, except ``host``, have in common.
 
     Each key is the command-line flag that sets a certificate.
     """
@@ -35,12 +35,13 @@ def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str
     else:
         components = [APISERVER]
     running_hosts = _other_running_hosts(context, host, components)
+    # A setup has the flags and files, including certificates, with which a host runs the components.
     running_setups = setups.read_all(context.ssh, running_hosts, components)
     return _build_comparison(context, running_setups).shared_names()
 
 
 def read_quota(context: StepContext) -> int:
-    """Return the largest quota of the running members in bytes; 0 if that is etcd's default."""
+    """Return the members' largest storage quota in bytes; 0 if that is etcd's default, which needs no setting."""
     quotas: dict[str, int] = {}
 
     def poll_finds_no_quota() -> bool:
@@ -63,12 +64,12 @@ def read_quota(context: StepContext) -> int:
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
     """Raise StepError if ``components`` run differently on the new ``host`` than on a running one."""
     hosts = [host, *_other_running_hosts(context, host, components)]
-    results = on_each(hosts, lambda member: setups.read(context.ssh, member, components))
-    new_setup = results.pop(host.name)
+    setups_or_errors = on_each(hosts, lambda member: setups.read(context.ssh, member, components))
+    new_setup = setups_or_errors.pop(host.name)
     if isinstance(new_setup, ScalerError):
         raise new_setup
     # Skip a running host that cannot be read now: planning has already compared all running hosts.
-    other_setups = [result for result in results.values() if not isinstance(result, ScalerError)]
+    other_setups = [result for result in setups_or_errors.values() if not isinstance(result, ScalerError)]
     comparison = _build_comparison(context, [new_setup, *other_setups])
     for other in other_setups:
         # With new=True, the new host's certificates also need all names that the others share.
@@ -89,7 +90,8 @@ def _other_running_hosts(context: StepContext, host: Host, components: Sequence[
 
 def _build_comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
     """Return a comparison of the ``running`` setups that also knows the names and addresses of the plan's hosts."""
-    # The plan's hosts get empty settings: only their names and addresses matter.
+    # The comparison must tell a host's own name or address from one that all hosts share, for example in SANs.
+    # The plan's hosts are added only for that purpose, so their settings are empty.
     planned = [setups.Setup(host, setups.ControlPlaneSettings()) for host in context.plan.hosts]
     ignored_settings = context.cluster.settings.control_plane_may_differ
     return Comparison([*running, *planned], ignored_settings)

@@ -43,6 +43,7 @@ def inspect(
     etcd_members = context.etcd.members()
     expected_etcd_hosts = [*context.cluster.etcd, *_new_voting_hosts(context, etcd_members, name_by_url)]
     expected_masters = [*context.cluster.masters, *_new_serving_masters(context)]
+    # cluster.masters are the inventory's masters; context.masters are the masters that are in service now.
     serving_masters = hosts_except(context.masters, removed_names)
     etcd_servers_by_master = _read_etcd_servers(context, serving_masters)
 
@@ -67,6 +68,7 @@ def inspect(
 
 def _read_etcd_servers(context: StepContext, masters: Iterable[Host]) -> Mapping[str, Iterable[str]]:
     """Return the ``--etcd-servers`` of each master by name, except for masters whose work the run has postponed."""
+    # A master whose restart is left to the operator still runs with its old list; that is not an inconsistency.
     postponed_names = context.later.keys()
     masters_to_query = hosts_except(masters, postponed_names)
     return {master.name: running.read_flags(context.ssh, master).etcd_servers for master in masters_to_query}
@@ -109,6 +111,7 @@ def _read_backend_rows(
     """
     listed_even_if_down: set[str] = set()
     if include_down_backends:
+        # The addresses of all known hosts, except former masters.
         listed_even_if_down = name_by_address.keys() - _former_master_addresses(context)
     rows = []
     for balancer, backends in read_backends(context, skipped_hosts).items():
@@ -126,6 +129,7 @@ def _former_master_addresses(context: StepContext) -> set[str]:
     during the removal still lists it.
     """
     names_in_plan = {host.name for host in context.plan.hosts}
+    # A repair is planned without hosts. It must see the backends of former masters, in order to remove them.
     if not names_in_plan:
         return set()
     return {host.address for host in context.cluster.standby if host.name not in names_in_plan}
@@ -158,6 +162,7 @@ class MembershipConsistent(FixedDescription, NoUndo):
             context.measures[_MEMBERSHIP_TABLE_KEY] = table.model_dump(mode="json")
             return table.differences()
 
+        # wait_while polls until there are no differences; after the timeout it returns the remaining ones.
         if differences := wait_while(context.clock, read_differences, timeout=TIMEOUT_SECONDS, every=1.0):
             why = "; ".join(differences)
             raise StepError(f"control-plane membership is not consistent: {why}; waited {limit_text(TIMEOUT_SECONDS)}")

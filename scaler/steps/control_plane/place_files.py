@@ -58,10 +58,12 @@ def install_hosts(
     # The first host of a cluster has no running host to copy, so it is built from scaler's templates.
     installer = TemplateMasters() if first else context.installer.masters
     if etcd_servers:
+        # Store the lists in the run's state, from which this call and later calls read them.
         context[ETCD_SERVERS] |= {name: tuple(urls) for name, urls in etcd_servers.items()}
     sends_in_background = first or send_binaries_ahead
     if sends_in_background:
         list_binaries = partial(installer.binaries, context, group=group)
+        # Unlike a worker's files, the control plane's binaries cannot be copied from a running worker.
         send_ahead.start(context, hosts, list_binaries, are_node_files=False)
 
     variables: dict[str, dict[str, Any]] = {}
@@ -81,6 +83,7 @@ def install_hosts(
         return failures
     playbook = installer.playbooks[group]
     if sends_in_background:
+        # This runs the playbook too, and also waits for the background transfers.
         return failures | send_ahead.install(context, playbook, group, prepared_hosts, variables)
     return failures | run_playbook(context, playbook, group, prepared_hosts, variables)
 
@@ -113,9 +116,11 @@ def _plan_installation(
         host=host,
         group=group,
         directory=credentials_directory,
+        # The run's state has these two values by host; they are empty until a step records them.
         initial_cluster=context[INITIAL_CLUSTER].get(host.name, ""),
         etcd_servers=context[ETCD_SERVERS].get(host.name, ()),
         start_seconds=start_seconds,
+        # These two query the running hosts, so the installer calls them only if it needs the value.
         read_names=read_certificate_names,
         read_quota=lambda: inherited.read_quota(context),
     )
@@ -134,6 +139,7 @@ def _common_variables(
     variables: dict[str, Any] = {
         "node_name": host.name,
         "node_ip": host.address,
+        # Each component has its own variable for its certificates; all get the same directory.
         **dict.fromkeys(_PKI_DIRECTORY_VARIABLES, pki_directory),
         "etcd_wanted": installation.group == "etcd" or etcd_runs_on_masters,
         # The claim marks the host as belonging to this cluster.
@@ -147,12 +153,13 @@ def _common_variables(
     if not first:
         variables |= {"etcd_initial_cluster": installation.initial_cluster, "etcd_initial_cluster_state": "existing"}
     if not context.plan.creates_cluster:
-        # A cluster keeps its profile: the set of paths, modes and flags (CIS or legacy) that it was created with.
-        profile_key = profiles.VARIABLE
-        variables[profile_key] = context.plan.inherited_variables.get(profile_key, profiles.LEGACY)
+        # A new host gets the cluster's hardening profile (CIS or legacy), which selects paths, file modes and flags.
+        profile_variable = profiles.VARIABLE
+        variables[profile_variable] = context.plan.inherited_variables.get(profile_variable, profiles.LEGACY)
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds
     if units_to_start is not None:
+        # scaler_run lists the systemd units that the playbook starts.
         variables["scaler_run"] = list(units_to_start)
     if installation.etcd_servers:
         variables["kube_apiserver_etcd_servers"] = list(installation.etcd_servers)

@@ -77,14 +77,15 @@ class HostRestart:
         """Return why the host must not stop now, or None if it may. A subclass may add reasons."""
         if self.stops_member:
             etcd_state = self.context.etcd.inspect()
-            # The later parts of the sequence compare with this state.
+            # Keep the state from before the stop: the checks after the restart compare with it.
             self._etcd_before = etcd_state
             if etcd_refusal := may_stop.refuse_stop_at(etcd_state, peer_url(self.host), self.policy):
                 return etcd_refusal
 
+        # A strict policy lets a master stop only while the API servers of all other masters are ready.
         if self.is_master and self.policy.needs_all_others:
             return self.refuse_unready_masters()
-        # The last master that is up needs no check here: backends.disable refuses to disable it.
+        # Otherwise one other master is enough. That is checked later, when the host is disabled in the load balancers.
         return None
 
     def wait_until_safe_to_stop(self) -> None:
@@ -125,6 +126,7 @@ class HostRestart:
         except ScalerError:
             backends.enable(self.context, self._disabled_in_balancers, self.host)
             raise
+        # put_back verifies that these masters are still ready after the restart.
         self._other_ready_masters = self._find_other_ready_masters()
         return True
 
@@ -180,7 +182,8 @@ class HostRestart:
                 must_be_ready(self.context, master)
 
     def enable_masters_left_disabled(self) -> None:
-        """Enable the ready masters that an earlier step or run left disabled."""
+        """Enable the ready masters that an earlier step or run left disabled in the load balancers."""
+        # If scaler cannot have disabled a master, the operator did, and it stays disabled.
         if self.may_have_disabled_masters and self.is_master:
             backends.enable_ready_masters(self.context, excluding=self.context.plan.leaving)
 

@@ -42,6 +42,7 @@ class ApiServersRestarted(FixedDescription):
         leaving = [host for host in hosts if context.plan.removes(host)]
         # A leaving master that is no longer a backend of any load balancer is dropped from context.masters.
         forget_removed_masters(context, leaving)
+        # An interrupted run may have left masters disabled in the load balancers. They must serve during the restarts.
         enable_ready_masters(context, excluding=leaving)
 
         leaving_peer_urls = {peer_url(host) for host in leaving}
@@ -86,8 +87,8 @@ def _set_etcd_servers(context: StepContext, master: Host, urls: list[str]) -> No
         )
         return
 
-    # No other master would answer during the restart, so it would be an outage. The running API server can keep its old
-    # list, as long as one of its members stays.
+    # take_out left the master in service because it is the only backend, so a restart would be an outage.
+    # The running API server can keep its old list, as long as one member of that list stays.
     if set(running_urls).isdisjoint(urls):
         raise StepError(
             f"{master.name}: its API server has no member that stays in --etcd-servers, and cannot be restarted "

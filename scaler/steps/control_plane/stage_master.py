@@ -52,7 +52,8 @@ class MasterStaged:
             """Check the host's certificates, and its connections to and from etcd's members."""
             _must_have_all_names(context, host)
             responses = _connect_to_members(context, host, running_members)
-            # A member's certificate needs pinning if it is valid, but OpenSSL refuses it.
+            # These tests use OpenSSL, which refuses some certificates that etcd accepts. scaler verifies such a
+            # certificate itself and trusts it explicitly ("pins" it). The test in the other direction must do so too.
             needs_pinning = any(response.pinned for response in responses)
             other_members = hosts_except(members, {host.name})
             _must_be_reached_by_members(context, host, other_members, pin=needs_pinning)
@@ -124,7 +125,8 @@ def _connect_to_members(context: StepContext, host: Host, members: Sequence[Host
 def _must_be_reached_by_members(context: StepContext, host: Host, members: Sequence[Host], *, pin: bool) -> None:
     """Listen on etcd's ports of the new host and connect from each member's host, to detect one-way firewalls.
 
-    With ``pin``, the listener accepts the members' certificates although OpenSSL refuses them.
+    The listener uses OpenSSL, which refuses some certificates that etcd accepts. With ``pin``, it explicitly trusts
+    each member's certificate that etcd would accept.
     """
     if not _adds_etcd_members(context):
         return
@@ -144,6 +146,8 @@ def _must_be_reached_by_members(context: StepContext, host: Host, members: Seque
             listener = pool.submit(listen, clients=len(members), seconds=LISTEN_SECONDS)
             errors_by_member = on_each(members, lambda member: _why_unreachable(context, member, host, ports))
             listener.result()
+
+    # Each value is the text of a connection error (empty on success), or the ScalerError of a test that could not run.
     for name, error in errors_by_member.items():
         if error:
             reason = error.message if isinstance(error, ScalerError) else error
@@ -169,6 +173,7 @@ def _why_unreachable(context: StepContext, source: Host, target: Host, ports: Se
         responses = https.send(context.ssh, source, [request], seconds=3)
         return responses[0].error
 
+    # The target listens for LISTEN_SECONDS, so each of etcd's two ports gets half of that time.
     for port in ports:
         if why := wait_while(context.clock, partial(connect, port), timeout=LISTEN_SECONDS / 2, every=0.5):
             return f"port {port}: {why}; waited {limit_text(LISTEN_SECONDS / 2)}"
