@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 def place_of(name: str) -> Path:
     """Return the inventory of cluster ``name``: its directory, or the file if ``name`` is the path of one."""
     try:
+        # Besides the usual places, search the local test cluster of that name.
         return places.find(name, [_labs_directory() / name / "inventory"])
     except InputError as e:
         # The error has a hint only if no inventory was found, and none if an inventory cannot be read.
@@ -63,4 +64,5 @@ def read_managed(name: str) -> CloudCluster | None:
         place = place_of(name)
     except InputError:
         return None
+    # A managed cluster's inventory is always a directory; read() returns None for a self-managed cluster.
     return cloud_inventory.read(place) if place.is_dir() else None

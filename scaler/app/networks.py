@@ -50,8 +50,10 @@ class NetworkSnapshot(NamedTuple):
         variables = {
             "kube_proxy_mode": self.proxy.mode,
             "kube_proxy_ipvs_scheduler": self.proxy.scheduler,
+            # The profile ("cis" or "legacy") is the set of paths, modes and flags that the nodes were installed with.
             profiles.VARIABLE: self.profile,
         }
+        # Each feature is the name of a boolean inventory variable.
         for feature in self.features:
             variables[feature] = "true"
         inherited = {name: value for name, value in variables.items() if value}
@@ -92,11 +94,15 @@ def inspect(
         # The driver adds the details that only preflight needs.
         pod_network = driver.examine(cni_clients, configured_network)
         proxy = proxy_task.result()
+
     mode_is_known = bool(proxy.mode or settings.kube_proxy_mode)
     if not mode_is_known and pod_network.replaces_proxy:
         proxy = proxy.model_copy(update={"mode": "none"})
+
+    # New nodes inherit the profile (paths and flags) and the features (boolean settings) of the surveyed nodes.
     if survey.answering_nodes:
         return _with_profile_and_features(NetworkSnapshot(pod_network, proxy), survey.answering_nodes)
+    # If the survey failed, the features that the inventory does not set remain unknown.
     survey_error = proxy.why
     unknown_features = _unset_features(settings) if survey_error else ()
     return NetworkSnapshot(pod_network, proxy, unknown_features=unknown_features)
@@ -142,12 +148,16 @@ def _unset_features(settings: Settings) -> tuple[str, ...]:
 
 
 def read_pod_network(session: Session, lost: Sequence[Host] = ()) -> Network:
-    """Read the pod network only; ``lost`` are etcd members that ``session.cluster`` omits."""
+    """Read the pod network, without the kube-proxy mode.
+
+    ``lost`` are etcd members that ``session.cluster`` omits; Calico may still list them as its etcd endpoints.
+    """
     return cni.driver_for(session.cluster.settings.cni).read(clients(session, lost))
 
 
 def clients(session: Session, other_members: Sequence[Host] = ()) -> CniClients:
     """Return the clients for the CNI driver; ``other_members`` are etcd members that ``session.cluster`` omits."""
+    # The driver needs the etcd members because Calico can store its data in etcd.
     return CniClients(session.cluster, session.kube, session.ssh, session.etcd, other_members)
 
 
@@ -184,6 +194,7 @@ class _NodeSurvey:
             proxy = self.query_proxy([host for host in group if host.name in ready])
             if proxy:
                 return proxy
+        # No host reported a mode. query_proxy() has recorded which hosts failed, and which have no kube-proxy.
         reasons = list(self._why_no_mode.values())
         if self._hosts_without_proxy:
             names = ", ".join(self._hosts_without_proxy)

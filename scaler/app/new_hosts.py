@@ -118,6 +118,7 @@ def _conflicting_groups(cluster: Cluster, host: Host, role: str) -> list[str]:
 
 def _is_exempt_from_conflicts(role: str, current_groups: Sequence[str]) -> bool:
     """Return whether a host in ``current_groups`` is accepted for ``role``, whichever other groups it is in."""
+    # A master, etcd member or load balancer is refused as a worker, even if it is listed as a worker too.
     if role == "worker":
         return False
     # A host that has the role already is reported later, after the cluster was inspected.
@@ -128,8 +129,10 @@ def _is_exempt_from_conflicts(role: str, current_groups: Sequence[str]) -> bool:
 
 def _compatible_groups(role: str, *, on_standby: bool) -> set[str]:
     """Return the groups of the inventory that a host may be in when it gets ``role``."""
+    # A load balancer may become a master only if the inventory also lists it on standby.
     if role == "master" and on_standby:
         return {"workers", "loadbalancers"}
+    # A worker may be promoted to a master, or be added again to repair it.
     if role in {"master", "worker"}:
         return {"workers"}
     return set()

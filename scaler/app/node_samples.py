@@ -30,6 +30,7 @@ _OTHERS_SECONDS = 0.3
 
 def choose(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], becomes: str) -> dict[str, list[Host]]:
     """Return the Ready nodes to compare each of ``hosts`` with; for a worker, those of its pool if there are any."""
+    # A host that runs only etcd is not a node, so there is nothing to compare.
     if becomes == "etcd":
         return {host.name: [] for host in hosts}
     new_names = {host.name for host in hosts}

@@ -67,6 +67,8 @@ def inspect(  # noqa: PLR0913 - all but three are named
     """Probe ``hosts`` and return all findings about all of them, for the group that they join (``becomes``).
 
     ``read_network`` returns the state of the pod network and kube-proxy; it is called after the hosts were probed.
+    ``endpoints`` are the API addresses that the hosts must reach, and ``ca`` verifies their certificates.
+    ``model`` is the setup of an existing worker, which new workers of an adopted cluster copy.
     ``leftovers`` are further paths at which to search for the files of an earlier installation.
     """
 
@@ -87,13 +89,13 @@ def inspect(  # noqa: PLR0913 - all but three are named
 
     # Check each host that could be read.
     for host in probed_hosts:
-        facts, clock = probed[host.name]
+        facts, clock_offset = probed[host.name]
         other_new_hosts = [(other, probed[other.name].facts) for other in probed_hosts if other.name != host.name]
         running_nodes, sample_warnings = samples.setups_for(host)
         new_host = NewHost(
             host=host,
             facts=facts,
-            clock=clock,
+            clock=clock_offset,
             cluster=session.cluster,
             state=state,
             others=tuple(other_new_hosts),
@@ -163,7 +165,8 @@ def _may_have_node_installed(new_host: NewHost) -> bool:
     installed_by_scaler = new_host.ours
     if installed_by_scaler:
         return True
-    # On an adopted cluster, a node's files without scaler's receipt may be from the cluster's installer.
+    # scaler leaves a receipt file on each host that it installs.
+    # On an adopted cluster, a node's files without a receipt may be from the cluster's original installer.
     has_node_files = bool(new_host.facts.leftovers)
     return new_host.cluster.settings.adopted and has_node_files and not new_host.facts.receipt
 
@@ -174,7 +177,8 @@ def _schedule_rechecks(
     """If scaler will prepare the host to fix some ``findings``, record the checks to repeat afterwards."""
     checks_to_repeat = {finding.check for finding in findings if finding.preparation}
     if checks_to_repeat:
-        # An installed package may be the runtime, whose version is known only afterwards.
+        # Two checks are always repeated: "reboot" verifies that the host's setup survives a reboot,
+        # and "runtime" verifies the container runtime, which the preparation may have installed.
         checks_to_repeat |= {"reboot", "runtime"}
         session.rechecks[new_host.host.name] = partial(_repeat_checks, new_host, checks_to_repeat, probe_host)
 
@@ -191,7 +195,7 @@ def _repeat_checks(
 def _site_routes(session: Session, state: ClusterState, probed: Mapping[str, probe.Probed]) -> dict[str, str]:
     """Return the routes of running nodes that Kubernetes did not create, each with the name of a node that has it.
 
-    Nodes are read only if a route of a new host overlaps the cluster's networks.
+    They serve only to judge a new host's route that overlaps the cluster's networks; without one, no node is read.
     """
     cluster = session.cluster
     ready = {node.name for node in state.nodes if node.ready}
@@ -229,8 +233,10 @@ def _ca_to_install(session: Session, kubeconfig_ca: bytes, becomes: Group, model
     if not cluster_exists:
         return b""
     if model:
+        # A worker that is copied from an existing one (the model) trusts the CA of the administrator's kubeconfig.
         return kubeconfig_ca
     if becomes == "workers":
+        # A worker from scaler's templates may get further CAs from pki_dir, as during a CA rotation.
         return node_ca(settings, master=False)
     return session.installer.masters.ca_file(settings)
 
@@ -238,7 +244,8 @@ def _ca_to_install(session: Session, kubeconfig_ca: bytes, becomes: Group, model
 def _required_glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | None) -> dict[str, str]:
     """Return the minimum version of glibc for each program that ``host`` will get.
 
-    With a worker ``model``, these are the model's programs. Otherwise they are containerd and runc from the store.
+    A host that copies an existing worker (the ``model``) gets that worker's programs.
+    For any other host, only containerd and runc from scaler's store of binaries count.
     """
     if model:
         requirements = {path: binaries.needs(program) for path, program in model.programs.items()}
@@ -273,7 +280,7 @@ def warnings_or_raise(findings: Sequence[Finding]) -> list[str]:
 
 
 def with_fence(session: Session, plan: Plan) -> Plan:
-    """Return ``plan`` with a step that updates the fence, if the plan's hosts need that.
+    """Return ``plan`` with a step that updates the fence, if a new host is fenced or joins the control plane.
 
     The fence is the list of addresses whose connections the masters drop since an earlier restore.
     """
@@ -289,6 +296,7 @@ def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], 
     plan = with_fence(session, plan)
     if not session.may_prepare:
         return plan
+    # Preparation also installs the load balancer programs that the plan's hosts lack.
     missing_program_findings = host_checks.missing_balancers(session.ssh, session.cluster, plan)
     preparations = preflight.preparations([*findings, *missing_program_findings])
     return prepare_hosts.add_step(plan, preparations, to_boot)

@@ -59,6 +59,7 @@ class RejoinFinder:
             # A Node has this annotation only while it joins again.
             rejoin_is_unfinished = node is not None and BEFORE_ANNOTATION in node.metadata.annotations
             must_rejoin = node is None or host.name in without_role or rejoin_is_unfinished
+            # Even without must_rejoin, a host needs a rejoin if its pod network is broken; both methods check that.
             try:
                 if isinstance(installation_or_error, ScalerError):
                     self._refuse_if_rejoin_needed(host, node, installation_or_error, must_rejoin=must_rejoin)

@@ -100,7 +100,7 @@ class Session(Runner):
 
     @property
     def may_prepare(self) -> bool:
-        """Return whether scaler may turn swap off and install packages on new hosts."""
+        """Return whether scaler may turn swap off and install packages on new hosts, by --prepare or a setting."""
         return self.prepare or self.cluster.settings.prepare_hosts
 
     @property
@@ -158,6 +158,7 @@ class Session(Runner):
         """
         member_ids = set()
         urls_without_id: set[str] = set()
+        # A fact is a dictionary that a step has written to its run's journal.
         for fact in read_facts(self.cluster.name):
             peer_url = fact.get("peer_url", "")
             if "member" in fact:
@@ -184,8 +185,10 @@ class Session(Runner):
         """
         if not isinstance(plan, Plan):
             raise InputError(f"{plan.change} is a change of a managed cluster")
+        # Register each host's SSH address, as a fallback if this machine cannot reach its address in the cluster.
         hosts_to_reach = [*self.cluster.hosts().values(), *plan.hosts]
         self.routes.add(hosts_to_reach)
+        # plan.dead names the permanently lost hosts; leave them out of the etcd client and the masters.
         etcd = self.etcd
         if plan.dead:
             etcd = etcd.without(host for host in plan.hosts if host.name in plan.dead)
@@ -205,6 +208,7 @@ class Session(Runner):
             etcd=etcd,
             masters=masters,
             own_members=self.member_ids_added_by_scaler(),
+            # The hosts that have answered over SSH so far.
             answered=self.ssh.answered,
             balancers_down=self.balancers_down,
             preflight=self.preflight,
@@ -281,6 +285,7 @@ class Session(Runner):
         join_recorder = JoinRecorder(plan)
         outcome = super().run(plan, [*observers, join_recorder])
         if plan.kind.renews_certificates:
+            # outcome.later has the hosts with work left for a later command; they can also be listed as succeeded.
             postponed_hosts = outcome.later.keys()
             renewed_hosts = set(outcome.succeeded) - postponed_hosts
             last_seen.forget(self.cluster, renewed_hosts)
@@ -384,6 +389,7 @@ def changing(cluster: Cluster) -> Iterator[Session]:
     with opened(cluster) as session:
         _must_be_current(session.cluster)
         session.require_known_hosts()
+        # Load Ansible in the background during planning; no playbook runs yet.
         session.playbooks.start()
         session.begin_planning()
         yield session

@@ -20,10 +20,12 @@ if TYPE_CHECKING:
 
 def could_block(plan: Plan) -> bool:
     """Return whether an incomplete move of the endpoint could block ``plan``, because it uses the load balancers."""
+    # Two kinds of plan are never blocked: a move may complete the earlier one, and a repair of the API cannot wait.
     is_itself_a_move = bool(plan.new_endpoint)
     runs_while_api_is_down = plan.without_api
     if is_itself_a_move or runs_while_api_is_down:
         return False
+    # A step with one of these tags uses the load balancers.
     hosts_per_balancer_step = plan.batches(
         "sets-backends", "disables-backend", "restarts-api-servers", "moves-vip", "adds-balancer", "resets-balancer"
     )
@@ -75,8 +77,10 @@ def _must_have_name_in_certificates(context: StepContext, ssh: Ssh, exempt_names
     results = on_each(masters, partial(_lacks_endpoint_name, context, ssh))
     for master in masters:
         lacks_name_or_error = results[master.name]
+        # A master that cannot be probed does not block the plan.
         if isinstance(lacks_name_or_error, ScalerError):
             continue
+        # If the master is a backend already, the plan makes nothing worse.
         if lacks_name_or_error and not _is_backend(context, master):
             raise GuardError(
                 f"{master.name} cannot be a backend: the certificate of its API server lacks {settings.api_host}",

@@ -50,7 +50,7 @@ def must_be_current(session: Session, plan: AnyPlan) -> None:
     missing_host_changes = missing_changes(session)
     if not missing_host_changes or _repairs_inventory(plan, set(missing_host_changes)):
         return
-    # If the endpoint is outdated although the first check passed, the plan repeats the missing move.
+    # The first check excused an outdated endpoint that the plan corrects. Without ``planned``, it reports that case.
     plan_corrects_endpoint = bool(new_endpoint) and _outdated_endpoint_error(session) is not None
     if plan_corrects_endpoint:
         # A later command can correct the hosts.
@@ -119,6 +119,7 @@ def _outdated_endpoint_error(session: Session, planned: str = "") -> OutdatedInv
     if has_moved_back or plan_repeats_move or not _answers(session, move.new):
         return None
     command = move.command
+    # Without a VIP, move.command has only --address, which would not add the load balancers to the inventory.
     if move.installs_balancers and not move.is_vip:
         command = f"scaler set-endpoint --loadbalancers {','.join(move.balancers)}"
     return OutdatedInventoryError(

@@ -44,7 +44,8 @@ def prepare(
     """
     session.require_local_files()
     cluster = session.cluster
-    # If the inventory has no IP address for a node, ``cluster`` has the address from its Node object: use that one.
+    # The inventory file may list a node by DNS name only. The session has since read its IP address from its Node,
+    # so the session's copy of such a host replaces the caller's.
     resolved_members = {host.name: host for host in addresses.nodes_without_ip(cluster)}
     hosts = [resolved_members.get(host.name, host) for host in hosts]
     progress(f"reading cluster {cluster.name}")
@@ -77,6 +78,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
 
     joining = [host for host in hosts if examined.host_states[host.name].needs_join]
     joining_with_cidrs = [_with_kept_cidrs(host, rejoins.get(host.name)) for host in joining]
+    # The build holds the steps and data that install new nodes; add the parts that differ for each host.
     build = session.installer.workers.complete_build(session, state, joining_with_cidrs, examined.build)
 
     # A silent host is powered on, but does not answer over SSH yet.

@@ -71,10 +71,12 @@ def examine(
     candidates = [host for host in hosts if host_states[host.name] is not NodeState.PRESENT]
     if not candidates:
         return Examination(host_states, findings=())
+    # The other candidates are nodes already, and only the inventory lacks them.
     joining = [host for host in candidates if host_states[host.name].needs_join]
     if joining:
         refused_commands.must_be_possible(session.cluster, "add-node")
 
+    # On an adopted cluster, new workers are built from a model: a copy of an existing worker's setup.
     model = installer.usable_model()
     if refused_logins := _fatal_login_refusals(session, candidates, joining, model, keep_going=keep_going):
         return Examination(host_states, findings=refused_logins)
@@ -91,6 +93,7 @@ def examine(
     if joining:
         _check_kubelet_authentication(session, network_task.result())
     if not booted:
+        # A host whose Node was deleted may still be installed. Only planning, before any boot, decides how it rejoins.
         new_nodes = [host for host in joining if host not in existing_nodes]
         rejoin_finder.inspect(_still_installed(session, new_nodes))
     return Examination(
@@ -121,7 +124,8 @@ def _fatal_login_refusals(
 ) -> tuple[Finding, ...]:
     """Return the refused logins of the ``joining`` hosts; none if the command continues with other ``candidates``.
 
-    Logins are tried this early only with a worker ``model``, because the work on its programs is slow.
+    If new workers copy an existing one (the ``model``), preflight waits for the slow inspection of its programs.
+    Only then are logins tried in advance, so that the command fails early.
     """
     if not model:
         return ()
@@ -134,7 +138,7 @@ def _fatal_login_refusals(
 
 def _check_kubelet_authentication(session: Session, network: NetworkSnapshot) -> None:
     """Raise an error if new kubelets need bootstrap tokens, and an API server does not accept them."""
-    # The flags of the API server were read together with the kube-proxy mode.
+    # The API server's flags were read with the kube-proxy mode. This is a master's name, or empty if none was found.
     master_without_bootstrap_tokens = network.proxy.without_tokens
     session.installer.workers.check_authentication(master_without_bootstrap_tokens)
 
@@ -185,6 +189,7 @@ def _probe(
         read_network=wait_for_network,
         model=model,
     )
+    # A silent host is powered on, but does not answer over SSH yet.
     findings, silent = _with_power_findings(findings, power_readings)
     return _ProbedHosts(findings, off, silent)
 
@@ -223,6 +228,7 @@ def _collect_findings(
         for finding in probed.findings
         if finding.host in names_to_install or finding.check not in preflight.IGNORED_ON_RUNNING_HOSTS
     ]
+    # A silent host is powered on, but does not answer over SSH yet.
     answering = [host for host in joining if host.name not in probed.off and host.name not in probed.silent]
     errors_of_incompatible_hosts = session.installer.workers.refuse_hosts(session.ssh, answering)
     return (*applicable, *rejoin_finder.findings, *preflight.system_findings(errors_of_incompatible_hosts))

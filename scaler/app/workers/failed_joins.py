@@ -55,6 +55,7 @@ class JoinRecorder:
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
+        # Only new workers are tracked: the hosts that get a step with the tag "adds-node".
         self._joining = set(plan.hosts_of("adds-node")) if plan.adds_to == "workers" else set()
         self._failed: dict[str, FailedJoin] = {}
 
@@ -63,7 +64,8 @@ class JoinRecorder:
         for name in self._joining.intersection(event.hosts):
             if event.kind == "host-failed" and not has_tag(event.step, "needs-only-api"):
                 self._failed[name] = FailedJoin(address=self._plan.host(name).address, run=event.run, at=event.at)
-            # "host-left" means that the host is left incomplete; its step is the one that could not be undone.
+            # "host-left" reports a host that was not rolled back.
+            # The event names a step only if a rollback was tried and failed at that step.
             rollback_was_not_tried = event.kind == "host-left" and not event.step
             if rollback_was_not_tried:
                 # The next run finishes this join, so it does not count as failed.
@@ -72,13 +74,14 @@ class JoinRecorder:
     def record(self, kube: Kube, outcome: Outcome) -> Outcome:
         """Store the failed joins in the ConfigMap, and delete the records of the hosts that have joined.
 
-        Returns ``outcome`` with the failed hosts that other hosts could replace, under the measure FAILED_JOINS.
+        In the returned outcome, ``measures[FAILED_JOINS]`` names the failed hosts that other hosts could replace.
         If the ConfigMap cannot be updated, the outcome also gets a warning.
         """
         failed = self._failures_caused_by_hosts(outcome)
         replaceable = [name for name in failed if _is_replaceable(name, outcome)]
         if replaceable:
             outcome = replace(outcome, measures={**outcome.measures, FAILED_JOINS: replaceable})
+        # A plan that finishes an earlier join may have only the smoke tests left.
         hosts_with_join_steps = self._plan.hosts_of("adds-node", "smoke-tests")
         joined = set(outcome.succeeded).intersection(hosts_with_join_steps)
         try:
