@@ -19,7 +19,7 @@ _SECONDS = 5
 
 
 def nodes_without_ip(cluster: Cluster) -> list[Host]:
-    """Return the masters and workers for which the inventory has no IP address."""
+    """Return the masters and workers that the inventory gives only a DNS name, whether it resolves or not."""
     nodes = (*cluster.masters, *cluster.workers)
     return [host for host in nodes if host.by_dns or host.unresolved]
 
@@ -59,6 +59,7 @@ def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:
     changes_control_plane = changed_groups != {"workers"}
     if changes_control_plane:
         return [*plan.hosts, *cluster.control_plane.values()]
+    # Only workers change. A permanently lost worker can be removed without its address.
     hosts = [host for host in plan.hosts if host.name not in plan.dead]
     only_adds_workers = not plan.removes_from
     if only_adds_workers and cluster.settings.balancer_on_each_node:

@@ -266,12 +266,13 @@ class Change:
         if self.first_plan:
             # This is a later round of the command, and the user has confirmed only the first plan.
             plan = _limit_to_confirmed_hosts(plan, self.first_plan)
-        # If the command runs as a job, refuse a plan that exceeds the job's limits.
+        # If an unattended job started this command, refuse a plan that changes more than the job may.
         self.must_allow(session, plan)
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
         installer_tracker, committer = self.check_inventory(session, plan)
         installer_update = self._check_plan(session, plan, installer_tracker)
         if self.options.plan_only:
+            # Predict whether the cluster would admit the plan's test pods; a real run checks that when it starts.
             admission_warning = pod_admission.predict(session, plan)
             if admission_warning:
                 self.report.warn(admission_warning)
@@ -315,6 +316,7 @@ class Change:
 
         The tracker is for the inventory of the installer that built the cluster, the committer for --commit.
         """
+        # Refuse to continue an earlier run if the kubeconfig now points to another cluster.
         same_cluster.must_match(session.cluster, plan)
         if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
             # Session and Plan are for self-managed clusters. scaler does not change a managed cluster's inventory.
@@ -332,6 +334,7 @@ class Change:
     def check_digest(self, session: Runner, proposal: Proposal) -> None:
         """Put the digest of the command's first plan into the report, if --plan or --expect was given.
 
+        The digest is a hash that --plan prints; users pass it to --expect to run only the plan that they reviewed.
         If the digest differs from the value of --expect, show the plan for a new review, and raise an error.
         """
         expected = self.options.expect
@@ -344,6 +347,7 @@ class Change:
         if expected and not is_expected:
             self.report.digest = PlanDigest(digest, is_expected=False, is_for_review=True)
             self.report.unexpected_plan = proposal.plan
+            # If the command has planned again, the earlier confirmation no longer applies.
             self.report.confirmed_plan = None
             self.show(session, proposal)
             raise _plan_changed_error(session.name, proposal, digest, expected)
@@ -376,6 +380,7 @@ class Change:
             self._report_planned_update(proposal.installer_update)
             return None
         observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
+        # This observer prints the progress of the run.
         observers.append(self.new_observer())
         try:
             outcome = proposal.run(observers) if proposal.run else None
@@ -391,7 +396,7 @@ class Change:
 
     def _show_and_confirm(self, session: Runner, proposal: Proposal) -> None:
         """Print the plan, and prompt for confirmation if it is the command's first plan and is going to run."""
-        # A plan without steps of its own, like a rollback, is described by its actions.
+        # Compare the actions too: they say what a rollback does, whose plan has no steps of its own.
         proposed = (proposal.plan, proposal.actions)
         if proposed == self._confirmed:
             # The command has planned again, with the same result.
@@ -491,12 +496,13 @@ class Change:
     def _lock(self, cluster: str, command: str) -> AbstractContextManager[None]:
         """Return a context manager that holds the cluster's lock on this machine.
 
-        --plan needs no lock, but is refused during another change: it then requests the held lock, which raises.
+        It raises an error if another command holds the lock. --plan gets that error too, but takes no lock itself.
         """
         if self.options.plan_only:
             lock_holder = lock.inspect(cluster)
             if lock_holder is None:
                 return nullcontext()
+            # The lock is held, so the attempt below fails with the usual error.
         return lock.locked(cluster, command)
 
     def _warn_of_unfinished(self, cluster: str) -> None:
@@ -506,6 +512,7 @@ class Change:
 
     def _warn_of_other_machines(self, session: Runner) -> None:
         """Warn if the runs of other machines cannot be read, or if another run is changing the cluster now."""
+        # Machines that run scaler share the journals of their runs through the Kubernetes API.
         if session.has_api:
             _warn_of_shared_journals(self.report, session)
         if other_run := session.other_run:

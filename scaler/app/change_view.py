@@ -33,6 +33,7 @@ class ChangeView:
 
     def format_hosts(self, names: Iterable[str]) -> str:
         """Return the host ``names`` as text; a long list is shortened unless the view is verbose."""
+        # This string also carries a summary, such as "200 hosts w[001:200]"; ``shown`` picks one of the two forms.
         text_with_summary = host_list(names)
         return shown(text_with_summary, verbose=self.verbose)
 

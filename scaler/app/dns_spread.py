@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 def add_to_join_plan(session: Session, plan: Plan) -> Plan:
     """Return ``plan`` with a step for the cluster's DNS, if the DNS pods would run on one node at most.
 
-    The step spreads a CoreDNS that scaler installed. For any other DNS, only a plan that adds masters gets the step,
-    which then just reports where the pods run.
+    If scaler installed CoreDNS, the step evicts DNS pods so that they are rescheduled on other nodes.
+    Any other DNS is left alone: the step only reports where its pods run, and only if the plan adds masters.
     """
     if plan.empty:
         return plan

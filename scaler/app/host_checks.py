@@ -62,10 +62,12 @@ def check_and_find_edited_balancers(ssh: Ssh, cluster: Cluster, plan: Plan, chec
     """
     hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
     hosts_to_prepare = prepare_hosts.planned_preparations(plan)
-    results = on_each(hosts, lambda host: _check_host(ssh, cluster, plan, host, prepare=host.name in hosts_to_prepare))
+    result_or_error_by_host = on_each(
+        hosts, lambda host: _check_host(ssh, cluster, plan, host, prepare=host.name in hosts_to_prepare)
+    )
     failures = []
     edited_balancers = []
-    for name, result in results.items():
+    for name, result in result_or_error_by_host.items():
         if isinstance(result, UnreachableError):
             continue
         if isinstance(result, ScalerError):
@@ -106,6 +108,7 @@ def _check_host(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: 
     programs = _balancer_programs(cluster, plan, host)
     configures_balancer = bool(programs)
     is_new_balancer = configures_balancer and plan.creates_cluster
+    # The host reports in ``facts.edited`` whether one of these files may have been edited by hand.
     files = _balancer_files(cluster) if configures_balancer else []
     # With "joins", the facts include those needed for a new host, such as the state of firewalld.
     request: dict[str, object] = {"balancers": programs, "joins": is_new_balancer, "balancer_files": files}
@@ -133,8 +136,10 @@ def _balancer_programs(cluster: Cluster, plan: Plan, host: Host) -> list[str]:
     # A host that leaves gets no new configuration.
     if not _changes_control_plane(plan) or host in plan.leaving:
         return []
+    # The plan changes the control plane, so its own hosts do not count as workers.
     control_plane = {member.name for member in (*cluster.masters, *cluster.etcd, *plan.hosts)}
     is_worker = host.name not in control_plane
+    # The role matters with "loadbalancer: local", where each worker runs its own HAProxy.
     return components.balancer_programs(cluster, host, worker=is_worker)
 
 

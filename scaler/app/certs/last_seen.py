@@ -33,8 +33,8 @@ def read(cluster: Cluster) -> list[CertificateSnapshot]:
         stored = _Stored.model_validate_json((state_dir() / cluster.name / _FILE).read_bytes())
     except (OSError, ValidationError):
         return []
-    workers_without_masters = cluster.working()
-    worker_names = {host.name for host in workers_without_masters}
+    non_master_workers = cluster.working()
+    worker_names = {host.name for host in non_master_workers}
     return [certificate for certificate in stored.certificates if certificate.host in worker_names]
 
 

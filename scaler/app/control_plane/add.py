@@ -80,7 +80,9 @@ def plan_new_masters(
     )
     plan = dns_spread.add_to_join_plan(session, plan)
     plan = promotion.add_to_plan(session, snapshot.state, plan, drain or Drain())
+    # Choose the running workers from which the new hosts get binaries and images.
     plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)
+    # Add the steps that prepare the hosts, such as fixes for the findings of preflight.
     plan = preflight.with_preparation(session, plan, snapshot.findings)
     return _check_and_plan_new_balancers(session, plan, progress)
 

@@ -73,8 +73,10 @@ def inspect(
 
     cluster = session.cluster
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
+    # The lost members are about to be removed, so they may be unhealthy.
     leaving_peer_urls = [etcd_health.peer_url(host) for host in lost]
     with Threads(3) as pool:
+        # The check of etcd accepts a learner only if an earlier run of scaler added it.
         members_added_by_scaler = session.member_ids_added_by_scaler()
         etcd_task = pool.submit(
             etcd_health.wait_until_stable,
@@ -169,14 +171,17 @@ def _inspect_cluster(
     state = _read_state(session, becomes)
     if becomes == "masters":
         _check_kubernetes_version(cluster, state)
+    # Refuse masters and load balancers whose configuration scaler cannot edit safely.
     master_installer.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     running_hosts = parity.RunningHosts(session, becomes, lost)
     membership_table = _read_membership(session, hosts, becomes, lost)
     warnings = check_membership(membership_table, cluster, new=joining_names, leaving=lost_names)
+    # After an interrupted run, a host may be serving although the inventory does not list it in the group yet.
     serving_names = _voting_members_and_backends(membership_table)
     network = networks.NetworkSnapshot()
     if becomes == "masters" and hosts:
         hosts_not_serving = [host for host in hosts_not_in_group if host.name not in serving_names]
+        # Refuse a worker that cannot be promoted to a master.
         promotion.must_be_possible(cluster, state, hosts_not_serving)
         network = _inspect_network(session, state, hosts, lost)
 
@@ -222,6 +227,7 @@ def _prepare_build_and_probe(
     if not addition.hosts:
         return MasterBuild(), []
     master_installer = session.installer.masters
+    # The lost Nodes are removed before the new hosts are set up, so the build must not count on them.
     state_without_lost_nodes = _without_nodes(state, lost_names)
     build = master_installer.prepare_build(session, state_without_lost_nodes, addition, progress)
     findings = _run_preflight(session, state, addition, build, network)
@@ -234,6 +240,7 @@ def _inspect_network(
     """Read the pod network and the setup of the nodes; the ``joining`` and ``lost`` masters are not queried."""
     skipped_names = [host.name for host in (*joining, *lost)]
     etcd_runs_on_masters = session.cluster.own_etcd
+    # A CNI that stores its data in etcd may still list the lost members, and must recognise their addresses.
     lost_etcd_members = lost if etcd_runs_on_masters else ()
     return networks.inspect(session, state, without=skipped_names, lost=lost_etcd_members)
 
@@ -241,7 +248,8 @@ def _inspect_network(
 def _inherited_settings(node_setup: networks.NetworkSnapshot, control_plane: parity.RunningHosts) -> InheritedSettings:
     """Return the settings that new hosts inherit from the existing nodes.
 
-    Only the hardening profile (cis or legacy) comes from the running ``control_plane``, and not from the kubelets.
+    ``node_setup`` describes their pod network, kube-proxy and hardening profile (cis or legacy).
+    Its profile is that of the kubelets; new masters and etcd members get that of the ``control_plane`` instead.
     """
     snapshot_with_profile = node_setup._replace(profile=control_plane.profile)
     return snapshot_with_profile.inherited_settings
@@ -272,7 +280,8 @@ def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lo
     """Read which hosts etcd, the API servers and the load balancers list; the ``lost`` hosts are not contacted."""
     lost_names = tuple(host.name for host in lost)
     context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), adds_to=becomes, dead=lost_names)
-    # If etcd runs on its own hosts, only the load balancers show whether a host already serves the API.
+    # Some clusters run a load balancer on every worker. Query all of those only if etcd runs on its own hosts:
+    # the members of etcd then do not show which hosts are masters already.
     etcd_runs_on_masters = session.cluster.own_etcd
     query_balancers_on_workers = not etcd_runs_on_masters
     with balancer_checks.as_preflight_error():
@@ -318,6 +327,7 @@ def _find_rejoins(session: Session, state: ClusterState, addition: Addition) -> 
     copies_existing_master = session.cluster.settings.masters_from_reference
     if addition.group == "masters" and not copies_existing_master:
         nodes_without_master_role = {node.name for node in state.nodes if not node.is_master}
+        # Preflight has recorded the names of the hosts on which it found the files of a node.
         hosts_with_node_files = session.installed
         candidate_names = nodes_without_master_role | hosts_with_node_files
         candidates = [host for host in addition.hosts if host.name in candidate_names]
@@ -360,6 +370,7 @@ def check_membership(
             continue
         message = f"{row.title}: {', '.join(missing)} is missing"
         if row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}:
+            # The run rewrites the backends and each --etcd-servers anyway.
             warnings.append(f"{message}; this run adds it")
         elif row.kind is RowKind.NODES:
             mismatches.append(_Mismatch(message, hint=f"repair the Node first: scaler add-master {' '.join(missing)}"))

@@ -39,9 +39,10 @@ def raise_if_balancers_cause_outage(context: StepContext) -> None:
 
 
 def uses_balancers(plan: Plan) -> bool:
-    """Return whether ``plan`` changes backends, or disables a master's backend while it renews certificates."""
+    """Return whether to check the load balancers: ``plan`` changes backends, or disables one to renew certificates."""
     if changes_balancers(plan):
         return True
+    # Reboots and upgrades disable backends too, but they check the load balancers themselves.
     disabling_steps = plan.batches("disables-backend")
     return plan.kind.renews_certificates and bool(disabling_steps)
 
@@ -53,6 +54,7 @@ def inspect(context: StepContext) -> list[str]:
     """
     plan = context.plan
     with as_preflight_error():
+        # Reading the backends also records the load balancers that are down in ``context.balancers_down``.
         stale_names_text = host_list(_find_stale_balancers(context))
     _must_keep_vip(context)
     down_warnings = member_lists.balancer_warnings(plan, context.cluster, context.balancers_down)
@@ -66,7 +68,7 @@ def inspect(context: StepContext) -> list[str]:
 def _must_keep_vip(context: StepContext) -> None:
     """Raise GuardError if no load balancer can take over the VIP from a master that leaves."""
     plan = context.plan
-    # A load balancer that the plan adds can take over the VIP.
+    # If a step has the tag "adds-balancer", the new load balancer can take over the VIP.
     adds_balancer = bool(plan.batches("adds-balancer"))
     if plan.removes_from != "masters" or adds_balancer:
         return

@@ -24,6 +24,7 @@ _SAMPLED_WORKERS = 3
 
 def changes_balancers(plan: Plan) -> bool:
     """Return whether a step of ``plan`` may write the configuration of load balancers."""
+    # ``batches`` has an entry for each step with one of these tags.
     writing_steps = plan.batches("sets-backends", "restarts-api-servers")
     return bool(writing_steps)
 
@@ -45,6 +46,7 @@ def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
     balancer_hosts = {host.name: host for host in candidates if host.name in reachable_names}
     cluster_with_new_masters = driver_clients(context).cluster
     # Unlike ``context.ssh``, ``ssh`` does not retry: a host that does not answer is left to the steps.
+    # Finding the files needs no CA.
     clients_without_retries = lb.BalancerClients(
         cluster=cluster_with_new_masters, ssh=ssh, play=playbook_runner(context), ca=""
     )

@@ -22,6 +22,7 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
     # A repair neither adds nor removes hosts. It checks the CNI's list even if its plan is empty.
     is_repair = not changed_group
     has_nothing_to_update = plan.empty and not is_repair
+    # The update needs the Kubernetes API; a plan ``without_api`` runs while that is down.
     if plan.without_api or has_nothing_to_update:
         return plan
     etcd_runs_on_masters = cluster.own_etcd
@@ -29,9 +30,11 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
         # The members of etcd stay the same.
         return plan
     driver = cni.driver_for(cluster.settings.cni)
+    # The driver gets access to the cluster, and the joining members, which the inventory does not list yet.
     cni_clients = networks.clients(session, plan.joining)
     etcd_list = driver.etcd_list(cni_clients)
     if etcd_list is None:
+        # The CNI does not use this etcd.
         return plan
     leaving = {host.name for host in plan.leaving}
     staying_urls = [client_url(host) for host in cluster.etcd if host.name not in leaving]

@@ -58,19 +58,21 @@ class RunningHosts:
     def addition_of(self, new: Sequence[Host]) -> Addition:
         """Return an Addition: the ``new`` hosts, and the settings that they inherit from the running hosts.
 
-        These settings are the names in serving certificates, the files of each component, and the quota of etcd.
+        These are the files of each component, the quota of etcd, and the shared SANs of the serving certificates.
+        A SAN is shared if it is not a host's own name or address, such as the name of the API endpoint.
         """
         # A certificate is identified by the flag that names its file, such as --tls-cert-file.
         sans_by_flag = {}
         for flag, shared_sans in self._comparison.shared_names().items():
             sans_by_flag[flag] = (*shared_sans, *credentials.extra_sans(self._session.cluster, flag))
+        # The running hosts must have equal settings, so the first one stands for all.
         first_setup = self._running_setups[0]
         running_components = first_setup.found.processes
         files = {component: _compared_files(first_setup, component) for component in running_components}
         quota = etcd_health.largest_quota(self._etcd_quotas.values())
         is_etcd_default = quota == QUOTA_BYTES
         if is_etcd_default:
-            # With 0, no quota is configured.
+            # 0 leaves the quota unset on the new members, which then use the default too.
             quota = 0
         return Addition(hosts=new, group=self._group, names=sans_by_flag, files=files, quota=quota)
 
@@ -82,7 +84,7 @@ class RunningHosts:
         ]
         differences, remedies, settings_to_keep = self._describe_differences(predicted_setups)
         if not addition.hosts:
-            # If no host is added, differences between the running hosts are only warnings.
+            # Only the running hosts were compared, as during adoption: the caller judges their differences.
             return differences
         if differences:
             raise _parity_error(differences, remedies, settings_to_keep)
@@ -91,8 +93,8 @@ class RunningHosts:
     def _describe_differences(self, planned: Sequence[Setup]) -> tuple[list[str], Remedies, list[str]]:
         """Describe the differences among the running and the ``planned`` hosts.
 
-        Returns a line for each difference, the remedies, and for each setting a phrase that says whose value to keep.
-        For each setting, the hosts are compared with the running host that most likely has the intended value.
+        Each setting is compared with a reference: the running host that most likely has the intended value.
+        Returns a line for each difference, advice on making the hosts equal, and a "SETTING as on HOST" per setting.
         """
         lines: list[str] = []
         remedies = Remedies(self._session.cluster)
@@ -154,7 +156,7 @@ class RunningHosts:
     def _missing_san_warnings(self) -> Iterator[str]:
         """Yield a warning for each serving certificate of a running host that lacks SANs which new hosts get."""
         cluster = self._session.cluster
-        # Only shared SANs are compared, not a host's own name or address.
+        # New hosts get every shared SAN of the running hosts: each SAN that is not a host's own name or address.
         sans_on_any_host = self._comparison.shared_names()
         optional_sans = _optional_sans(cluster)
         for setup in self._running_setups:
@@ -165,6 +167,7 @@ class RunningHosts:
                 expected.update(credentials.extra_sans(cluster, flag))
                 present = set(sans_on_this_host[flag])
                 missing = sorted(expected - present)
+                # No SAN is present if, for example, the host does not run this component.
                 has_shared_sans = bool(present)
                 if has_shared_sans and missing:
                     yield (

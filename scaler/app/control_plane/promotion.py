@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 def must_be_possible(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> None:
     """Raise PreflightError if one of ``hosts`` is a worker and the cluster is adopted.
 
-    On an adopted cluster, a new master is a copy of an existing master. That master's node files differ from those
-    of a worker, or it is not a node at all.
+    An adopted cluster was built by another installer, so a new master copies the setup of an existing master.
+    That copy would conflict with the node that is installed on a worker.
     """
-    workers_without_masters = cluster.working()
-    inventory_workers = {host.name for host in workers_without_masters}
+    non_master_workers = cluster.working()
+    inventory_workers = {host.name for host in non_master_workers}
     workers = [
         host.name
         for host in hosts
@@ -49,7 +49,7 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan, drain: Drain)
     if not worker_names:
         return plan
     workers = [plan.host(name) for name in worker_names]
-    # Check that each host is the same machine as its Node, and get the IDs of both.
+    # Check that each host is the same machine as its Node, and get its machine ID and the Node's UID.
     identities = must_be_same(session, state, workers, group="workers")
     forecast = check_drain(session, state, worker_names, drain)
     warnings = [
