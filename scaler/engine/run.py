@@ -78,7 +78,9 @@ class Engine:
         self._send_lock = threading.RLock()
         # Each host that failed, with the reason.
         self._failed_hosts: dict[str, str] = {}
+        # Each host that could not be rolled back, with the reason.
         self._why_not_undone_by_host: dict[str, str] = {}
+        # The exception behind a host's failure, if the step raised one.
         self._errors_by_host: dict[str, ScalerError] = {}
         self._begun_steps: list[StepSpec] = []
         self._earlier_runs = earlier_runs or EarlierRuns()
@@ -88,10 +90,12 @@ class Engine:
         # The hosts that get no further steps because another host failed.
         self._stopped_hosts: set[str] = set()
         self._seconds_by_step: dict[str, float] = {}
+        # The wall clock minus the monotonic clock, to detect a jump of the wall clock.
         self._accepted_clock_offset = self._clock_offset()
         # The notice of a signal is delayed while another event is being sent.
         self._events_in_progress = 0
         self._delayed_notice = ""
+        # The cluster's members, as last recorded in the journal.
         self._reported_roster: roster.Roster | None = None
 
     def run(self) -> Outcome:
@@ -108,6 +112,7 @@ class Engine:
                     if not may_continue:
                         break
             finally:
+                # Clean up the temporary state of the steps, also after an error.
                 self._context.finish()
         return self._finish(self._succeeded_hosts())
 
@@ -141,6 +146,7 @@ class Engine:
         continued_runs = self._earlier_runs.names_by_host()
         self._send("run-started", hosts=names, data=plan.to_json(), version=VERSION, continues=continued_runs)
         try:
+            # The first signal announces a stop before the next step; the second raises KeyboardInterrupt.
             with self.interrupts.listening(), self.interrupts.abortable(self._announce_stop):
                 yield
         except ScalerError as e:
@@ -164,7 +170,8 @@ class Engine:
         return [spec.step for spec in self._begun_steps if name in spec.hosts]
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
-        """Postpone the smoke tests that could not run, send the run's last event, and return the outcome."""
+        """Send the run's last event, and return the outcome."""
+        # A smoke test that could not run is left to the operator: ``postpone`` adds it to ``context.later``.
         why_untested_by_host = self._context.untested
         for name, why in why_untested_by_host.items():
             if name not in self._failed_hosts:
@@ -173,6 +180,7 @@ class Engine:
             run=self._run,
             succeeded=succeeded,
             failed=self._failed_hosts,
+            # The hosts that are left with changes, because they could not be rolled back.
             left=self._why_not_undone_by_host,
             seconds=self._seconds_by_step,
             measures=self._context.measures,
@@ -189,6 +197,7 @@ class Engine:
         message = "some hosts failed" if outcome.failed else "done"
         data: dict[str, Any] = {"status": "failed" if outcome.failed else "done"}
         notes = [f"warning: {warning}" for warning in outcome.warnings]
+        # ``outcome.later`` has the work left to the operator, by host, like updating a load balancer that was down.
         notes += [f"later: {name}: {why}" for name, why in outcome.later.items()]
         if notes:
             data["notes"] = notes
@@ -233,6 +242,7 @@ class Engine:
         if failures:
             self._handle_failures(plan, failures)
         self._end_step(spec, succeeded)
+        # With "isolate" all other hosts continue; with "undo", only the hosts that can no longer be rolled back.
         continues_despite_failures = plan.on_failure in {"isolate", "undo"}
         return not failures or continues_despite_failures
 
@@ -249,6 +259,7 @@ class Engine:
     def _end_step(self, spec: StepSpec, succeeded: Sequence[str]) -> None:
         """Record that the step is done on the hosts that ``succeeded``, and clear its result for the next step."""
         result_message = self._context.step_result
+        # The journal records the roster (the cluster's members) whenever it changes.
         roster_if_changed = self._take_roster_update()
         self._send("step-done", spec.step, succeeded, message=result_message, data=roster_if_changed)
         self._context.step_result = ""
@@ -258,6 +269,7 @@ class Engine:
         for name, reason in failures.items():
             self._failed_hosts[name] = reason
             self._send("host-failed", step, [name], reason)
+        # ``commits`` is the reason why a step cannot be undone; it is empty for other steps.
         if why_irreversible := steps.find(step).commits:
             self._why_irreversible_by_host |= dict.fromkeys(succeeded, why_irreversible)
             self._newly_irreversible_hosts.update(succeeded)
@@ -311,6 +323,7 @@ class Engine:
         A wrong clock would put wrong times into certificates and tokens. A jump to the right time, as after a suspend,
         only causes a notice.
         """
+        # The offset between the wall clock and the monotonic clock is constant unless the wall clock jumps.
         jump = self._clock_offset() - self._accepted_clock_offset
         if abs(jump) <= JUMP_SECONDS:
             return
@@ -330,6 +343,7 @@ class Engine:
             return steps.find(spec.step).apply(self._context, hosts)
         except ScalerError as e:
             self._errors_by_host |= {host.name: e for host in hosts}
+            # ``with_hint`` is the error's message followed by its hint.
             return {host.name: e.with_hint for host in hosts}
 
     def _undo(self, host: Subject) -> None:
@@ -397,6 +411,7 @@ class Engine:
             **start_fields,
         )
         with self._send_lock:
+            # While this count is above 0, the signal handler stores its notice in ``_delayed_notice``.
             self._events_in_progress += 1
             try:
                 for observer in tuple(self._observers):

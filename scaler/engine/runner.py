@@ -71,6 +71,7 @@ class Runner(Protocol):
         """
         try:
             lease = leases.read(self.kube)
+            # If the version differs when the run starts, another run came in between, and the plan is stale.
             self.lease_version_at_planning = lease.version
             self.other_run = None
             held_lease = lease.held
@@ -86,6 +87,7 @@ class Runner(Protocol):
     @property
     def has_api(self) -> bool:
         """Return whether the API answered when planning started."""
+        # Planning begins by reading the Lease, whose version is unknown if that request failed.
         return self.lease_version_at_planning != _UNKNOWN_LEASE_VERSION
 
     def download_journals(self, *, newest: int = 0) -> SharedJournals:
@@ -117,8 +119,10 @@ class Runner(Protocol):
         self.check(plan)
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
-        admission_warning = pod_admission.try_test_pods(self, plan, run)
-        context.warn(admission_warning)
+        # Fail before any change if the cluster would refuse the pods of the smoke test.
+        cleanup_warning = pod_admission.try_test_pods(self, plan, run)
+        context.warn(cleanup_warning)
+        # Earlier runs are continued host by host, which does not apply to a cloud's node pools.
         changes_cloud_pools = plan.of_pools
         past_runs = [] if changes_cloud_pools else history.runs(self.name)
         continued_runs = history.earlier_runs(plan, past_runs)
@@ -184,7 +188,10 @@ class Runner(Protocol):
             self._notify(observers, "lease-left", run, message)
 
         def take(expected_version: str | None) -> None:
-            """Acquire the Lease until the run ends, and let the engine check it before each step."""
+            """Acquire the Lease until the run ends, and let the engine check it before each step.
+
+            Another version than ``expected_version`` means that a run has made the plan stale; None accepts any.
+            """
             lease = Lease(self.kube, self.clock, self.name, holder, seconds, expected_version)
             stack.enter_context(hold_lease(lease, seconds, self._has_ended, warn_if_not_released))
             context.fence = lease.must_hold

@@ -24,8 +24,8 @@ def must_match(cluster: Cluster | CloudCluster, plan: AnyPlan) -> None:
         return
     current_cluster = pin.identity
     for run in _continued_runs(cluster.name, plan):
+        # Only a plan for hosts (Plan) can move the API endpoint; the new address counts as the same cluster.
         if isinstance(run.plan, Plan):
-            # If the run moves the API endpoint, the new address counts as the same cluster.
             new_endpoints = [move.new for move in run.plan.endpoint_moves]
             pin.allow(new_endpoints)
         original_cluster = run_clusters.read(cluster.name, run.name)

@@ -59,6 +59,7 @@ class Filter:
         self._secrets = set()
         for host in first.data.get("hosts", ()):
             self._secrets.update(secrets_in(host.get("variables")))
+        # The journal must fit into a Secret even if each host fails with a long message.
         length_per_host = _MAX_TOTAL_LENGTH // max(1, len(first.hosts))
         capped_length = min(length_per_host, _MAX_MESSAGE_LENGTH)
         self._message_limit = max(capped_length, _MIN_MESSAGE_LIMIT)
@@ -67,6 +68,7 @@ class Filter:
         """Return the part of ``plan`` that other machines may read, with redacted warnings."""
         # Only a plan for a cloud's node pools has the key "wants".
         is_pool_plan = "wants" in plan
+        # Each kind of change, like add-node, lists in ``fields`` the further keys of its plan that may be shared.
         catalog_entry = find_change(plan["change"], of_pools=is_pool_plan)
         warnings = [self._redact_and_shorten(warning) for warning in plan.get("warnings", ())]
         shared_plan = _shareable_part(plan, path="plan", extra_shared_keys=catalog_entry.fields)
@@ -86,12 +88,13 @@ def _shareable_part(value: Any, path: str, extra_shared_keys: Collection[str] = 
     """Return the part of the JSON ``value`` that may be shared; ``path`` is its dotted place, like ``plan.hosts``.
 
     A key in LOCAL_KEYS is dropped. A key in SHARED_KEYS or ``extra_shared_keys`` is kept. Any other key gets the value
-    NOT_SHARED, so that another machine refuses a plan that depends on the key.
+    NOT_SHARED, so that another machine refuses a plan that depends on the key; an empty value stays as it is.
     """
     if isinstance(value, list):
         return [_shareable_part(item, path) for item in value]
     if not isinstance(value, dict):
         return value
+    # The keys of some mappings are data, like host names; all such keys are kept.
     has_arbitrary_keys = path in SHARED_MAPPINGS
     if has_arbitrary_keys:
         return {name: _shareable_part(item, f"{path}.*") for name, item in value.items()}

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 # The number of finished runs that the cluster keeps.
 KEPT_JOURNAL_COUNT = 50
 ALL = journals.MAX_LISTED
-_REQUEST_SECONDS = 5
+_REQUEST_TIMEOUT_SECONDS = 5
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
     Relevant are the unfinished runs, all runs after them, and the ``newest`` most recent runs. Raises ScalerError if
     the listing fails. A failure to copy is returned as the result's ``error``.
     """
-    kube_with_timeout = kube.within(_REQUEST_SECONDS)
+    kube_with_timeout = kube.within(_REQUEST_TIMEOUT_SECONDS)
     began = clock.monotonic()
     stored = journals.list_stored(kube_with_timeout)
     try:
@@ -81,6 +81,7 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
     run_holding_lease = _read_lease_holder(kube, clock, stored, runs_started_here)
     entries = _refresh_entries(old_entries, stored, runs_started_here, run_holding_lease)
 
+    # Parsing all local journals takes time, so it is skipped if no copy can be made or deleted.
     has_runs_of_other_machines = bool(copied_runs) or any(name not in runs_started_here for name in stored)
     has_unfinished_runs = any(journal.needed for journal in stored.values())
     may_copy_or_delete = newest != 0 or has_unfinished_runs or has_runs_of_other_machines
@@ -95,6 +96,7 @@ def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, 
     obsolete_copies = _obsolete_copies(deleted_from_cluster, local_runs)
     _delete_copies(cluster, obsolete_copies)
     kept_copies = deleted_from_cluster - obsolete_copies
+    # A copy that outlives the cluster's journal keeps its old index entry.
     for name in kept_copies:
         if name in old_entries and name not in entries:
             entries[name] = old_entries[name].model_copy(update={"running": False})
@@ -114,6 +116,7 @@ def _read_lease_holder(
     kube: Kube, clock: Clock, stored: Mapping[str, StoredJournal], runs_started_here: set[str]
 ) -> str:
     """Return the run that holds the Lease; empty if none does, or if all runs of other machines have ended."""
+    # The holder only serves to show whether another machine's run is still running; otherwise skip the request.
     journals_of_other_machines = [journal for name, journal in stored.items() if name not in runs_started_here]
     if all(journal.summary.ended for journal in journals_of_other_machines):
         return ""
@@ -135,8 +138,8 @@ def _refresh_entries(
     for name, entry in old_entries.items():
         is_only_on_this_machine = name in runs_started_here and name not in stored
         if is_only_on_this_machine:
-            # Only the journals of finished runs are deleted from the cluster.
             was_known_as_finished = entry.settled
+            # The journal was never uploaded, or it was deleted, which happens only to a finished run.
             counts_as_finished = was_known_as_finished or _was_deleted_from_cluster(entry, stored)
             entries[name] = entry.model_copy(update={"running": False, "settled": counts_as_finished})
     for name, journal in stored.items():
@@ -148,7 +151,8 @@ def _current_entry(journal: StoredJournal, old_entry: IndexEntry | None, *, runn
     """Return the index entry of a ``journal`` that the cluster has."""
     sort_time = journal.summary.order
     entry = old_entry or IndexEntry(order=sort_time)
-    # An invalid journal counts as finished if the cluster no longer marks it as needed.
+    # A valid journal shows by its events whether the run is finished. An invalid one cannot be read, so it is
+    # recorded as finished ("settled") once the cluster no longer marks it as needed.
     is_invalid = bool(entry.problem)
     counts_as_finished = is_invalid and not journal.needed
     changes = {"order": sort_time, "running": running, "unsent": False, "settled": counts_as_finished}
@@ -172,9 +176,11 @@ def _journals_to_copy(
     """
     local_runs = {run.name: run for run in local}
     unfinished_since = _oldest_unfinished_time(stored, local)
+    # ``stored`` is sorted oldest first.
     newest_first = reversed(list(stored.values()))
     for position, journal in enumerate(newest_first):
         if local_run := local_runs.get(journal.run):
+            # An existing copy is kept current. A run of this machine is copied only if the cluster has more events.
             needs_copy = local_run.is_copy or _own_journal_lacks_events(local_run, journal)
         else:
             was_deleted_here = entries[journal.run].pruned
@@ -188,7 +194,10 @@ def _journals_to_copy(
 
 
 def _oldest_unfinished_time(stored: Mapping[str, StoredJournal], local_runs: Sequence[Run]) -> datetime | None:
-    """Return the sort time of the oldest run that the cluster marks as needed, or that is unfinished here."""
+    """Return the sort time of the oldest run that the cluster marks as needed, or that is unfinished here.
+
+    The sort time (``order`` in a summary) is the run's start, or later if its machine's clock was behind.
+    """
     sort_times = [journal.summary.order for journal in stored.values() if journal.needed]
     sort_times += [run.sort_time for run in history.unfinished(local_runs)]
     return min(sort_times, default=None)
@@ -224,8 +233,9 @@ def _copy(kube: Kube, cluster: str, stored: StoredJournal, entry: IndexEntry) ->
 def _obsolete_copies(deleted: set[str], local: Sequence[Run]) -> set[str]:
     """Return the names of the runs whose local copy can be removed.
 
-    ``deleted`` names the copies whose Secret is gone from the cluster. A copy stays if it is linked to a run of this
-    machine, since it shows how that run ended.
+    ``deleted`` names the copies whose original, a Secret, is no longer in the cluster. ``local`` are all runs that
+    this machine knows. A copy stays if a continuation or a rollback links it to a run of this machine, since it
+    shows how that run ended.
     """
     if not deleted:
         return set()

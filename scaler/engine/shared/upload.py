@@ -34,18 +34,17 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import Kube
     from scaler.steps.context import RunContext
 
-_REQUEST_SECONDS = 3
+_REQUEST_TIMEOUT_SECONDS = 3
 # After a failure, only the events before a change are worth the timeout of a request for this long.
 _PAUSE_AFTER_FAILURE_SECONDS = 30
 _FINAL_UPLOAD_ATTEMPTS = 3
-# etcd keeps each version of a Secret for minutes, and a rollback of many hosts has thousands of quick steps.
 _LARGE_JOURNAL_BYTES = 1 << 18
 _LARGE_ROLLBACK_PAUSE_SECONDS = 5
 # All annotations of an object may have 256 kB.
 _MAX_NAMED_HOSTS = 500
 # The other events are followed by one of these at once.
 _URGENT_EVENT_KINDS = {"run-started", "step-intent", "step-fact", "undo-intent"}
-_REFUSALS = (ForbiddenError, InvalidError)
+_PERMANENT_ERRORS = (ForbiddenError, InvalidError)
 
 
 class _RedactedJournal:
@@ -53,6 +52,7 @@ class _RedactedJournal:
 
     def __init__(self) -> None:
         self._filter = Filter()
+        # ``events`` are the originals; ``content`` has one redacted line of JSON for each of them.
         self.events: list[Event] = []
         self.content = bytearray()
 
@@ -66,9 +66,10 @@ class _RedactedJournal:
     def write(self, kube: Kube, sort_time: datetime, version: str, *, needed: bool) -> StoredJournal:
         """Store the journal and its summary in the cluster, in place of the Secret with the resource ``version``.
 
-        ``needed`` marks the journal as one that must stay in the cluster.
+        ``sort_time`` places the run among the other runs. ``needed`` protects the journal from deletion.
         """
         changes = list(self._inventory_changes())
+        # Load balancers have their own field, since older releases reject them in ``inventory``.
         balancer_changes = tuple(change for change in changes if change.group == "loadbalancers")
         other_host_changes = tuple(change for change in changes if change.group != "loadbalancers")
         summary = JournalSummary(
@@ -97,13 +98,18 @@ class _RedactedJournal:
         if move is None:
             return None
         done_steps = {event.step for event in self.events if event.kind == "step-done"}
+        # This also covers a plan without steps, which has no last step.
         if not done_steps:
             return None
         last_step = plan["steps"][-1]["step"]
         return move if last_step in done_steps else None
 
     def _inventory_changes(self) -> Iterator[InventoryChange]:
-        """Yield the removals and additions of hosts that the run has written into its inventory so far."""
+        """Yield the removals and additions of hosts that the run has written into its inventory so far.
+
+        The lists of hosts are truncated, since they must fit into an annotation of the journal's Secret.
+        """
+        # The first event holds the plan; "leaves" and "makes" name the inventory groups that hosts leave and join.
         plan = self.events[0].data
         dead_hosts = set(plan.get("dead", ()))
         removed = self._hosts_that_completed("removes-from-inventory")
@@ -134,18 +140,22 @@ class Uploader:
         self._cluster = cluster
         self._context = context
         self._journal = journal
+        # The result of listing the cluster's journals before the run; None if that was not tried.
         self._initial_download = initial_download
-        self._kube = context.kube.within(_REQUEST_SECONDS)
+        # A client with a short timeout, since the run waits for each upload.
+        self._kube = context.kube.within(_REQUEST_TIMEOUT_SECONDS)
         self._clock = context.clock
         self._cluster_journals = dict(initial_download.stored) if initial_download else {}
         self._redacted_journal = _RedactedJournal()
+        # The journal is stored in a Secret, which has no version until the first upload.
         self._secret_resource_version = ""
+        # The time by which all machines sort this run among the others; ``_start`` sets the final value.
         self._sort_time = context.clock.now()
         self._upload_error: ScalerError | None = None
         self._last_attempt_at = -math.inf
         # The time spent on requests for journals, beginning with the initial download.
         self.seconds = initial_download.seconds if initial_download else 0.0
-        self._has_api = not context.plan.creates_cluster
+        self._cluster_exists = not context.plan.creates_cluster
 
     @property
     def warning(self) -> str:
@@ -153,8 +163,9 @@ class Uploader:
         if self._upload_error is None:
             return ""
         reason = self._upload_error.message
-        if isinstance(self._upload_error, _REFUSALS):
+        if isinstance(self._upload_error, _PERMANENT_ERRORS):
             return f"the journal of this run is not shared with other machines: {reason}"
+        # The next run on this machine repeats the upload.
         return f"other machines see the end of this run only after the next run on this one: {reason}"
 
     def on_event(self, event: Event) -> None:
@@ -165,9 +176,10 @@ class Uploader:
             began = self._clock.monotonic()
             self._upload_if_due(event)
             self.seconds += self._clock.monotonic() - began
+        # A step records a fact with the key "intent" just before an action, like removing an etcd member.
         step_is_about_to_act = event.kind == "step-fact" and "intent" in event.data
         if step_is_about_to_act:
-            # Check the Lease, which may have expired while the step waited.
+            # Raise an error if the run has lost the Lease during the upload, or while the step waited.
             self._context.fence()
 
     def _upload_if_due(self, event: Event) -> None:
@@ -178,7 +190,7 @@ class Uploader:
             self._end(event)
         elif event.kind == "step-done" and has_tag(event.step, "awaits-first-api"):
             # The first API server of a new cluster now answers, so uploads can begin.
-            self._has_api = True
+            self._cluster_exists = True
         elif self._is_due(event):
             uploaded = self._upload()
             step_or_undo_begins = event.kind in {"step-intent", "undo-intent"}
@@ -189,12 +201,15 @@ class Uploader:
     def _is_due(self, event: Event) -> bool:
         """Return whether to upload at ``event``; uploads are rarer after a failure, and in a large rollback."""
         seconds_since_attempt = self._clock.monotonic() - self._last_attempt_at
+        # An urgent event records a fact, or announces a change; the other events can wait for the next upload.
         is_urgent = event.kind in _URGENT_EVENT_KINDS
         if self._upload_error:
             api_may_be_down = self._context.plan.without_api
             retries_at_once = is_urgent and not api_may_be_down
             if not retries_at_once:
+                # ``scaled`` multiplies by the setting timeout_factor.
                 return seconds_since_attempt >= scaled(_PAUSE_AFTER_FAILURE_SECONDS)
+        # etcd keeps each upload for minutes, and a rollback of many hosts has thousands of quick steps.
         is_large_rollback = event.kind == "undo-intent" and len(self._redacted_journal.content) > _LARGE_JOURNAL_BYTES
         if is_large_rollback:
             return seconds_since_attempt >= _LARGE_ROLLBACK_PAUSE_SECONDS
@@ -205,8 +220,8 @@ class Uploader:
 
         ``needed`` marks the journal as one that must stay in the cluster. After a refusal by the API, nothing is sent.
         """
-        was_refused_earlier = isinstance(self._upload_error, _REFUSALS)
-        if not self._has_api or was_refused_earlier:
+        was_refused_earlier = isinstance(self._upload_error, _PERMANENT_ERRORS)
+        if not self._cluster_exists or was_refused_earlier:
             return False
         self._redacted_journal.update(self._journal.recorded)
 
@@ -216,7 +231,7 @@ class Uploader:
             )
 
         try:
-            stored = retry(self._clock, write, when=lambda e: not isinstance(e, _REFUSALS), attempts=attempts)
+            stored = retry(self._clock, write, when=lambda e: not isinstance(e, _PERMANENT_ERRORS), attempts=attempts)
         except ScalerError as e:
             self._upload_error = e
         else:
@@ -229,6 +244,7 @@ class Uploader:
     def _start(self, start_event: Event) -> None:
         """Choose the run's sort time, upload its journal and missing earlier ones, and add it to the local index."""
         entries = index.read(self._cluster)
+        # Runs are sorted by the time in ``order``, which is normally their start.
         known_sort_times = [journal.summary.order for journal in self._cluster_journals.values()]
         known_sort_times += [entry.order for entry in entries.values()]
         # This run holds the Lease, so it must sort after all known runs, even if the clocks disagree.
@@ -248,8 +264,10 @@ class Uploader:
         """Upload the journals of this machine's earlier runs that are missing or incomplete in the cluster.
 
         That covers the runs that are still needed, the runs linked to them, and recent runs whose upload failed.
+        ``entries`` is this machine's index of runs, by name.
         """
         if self._initial_download is None or self._initial_download.error:
+            # It is unknown which journals the cluster lacks.
             return
         needed = {name for name, journal in self._initial_download.stored.items() if journal.needed}
         needed |= _continued_runs(start_event)
@@ -292,12 +310,13 @@ class Uploader:
             if uploaded and needed_runs is not None:
                 self._delete_old_journals(needed_runs)
             if not uploaded and not is_needed:
+                # An earlier upload would still show this run as unfinished.
                 self._delete_outdated_upload(end_event.run)
 
     def _delete_outdated_upload(self, run: str) -> None:
         """Delete the earlier upload of ``run`` if the API refuses to update it: it shows the run as unfinished."""
         was_uploaded_before = bool(self._secret_resource_version)
-        update_was_refused = isinstance(self._upload_error, _REFUSALS)
+        update_was_refused = isinstance(self._upload_error, _PERMANENT_ERRORS)
         if was_uploaded_before and update_was_refused:
             journals.delete(self._kube, run)
 
@@ -313,6 +332,7 @@ class Uploader:
         ]
         this_run_succeeded = end_event.data.get("status") == "done"
         if this_run_succeeded and not other_needed_journals:
+            # No run is unfinished, so the journals need not be read.
             return set()
         try:
             # Check that this run still holds the Lease; otherwise an unknown run may have started.
@@ -327,7 +347,10 @@ class Uploader:
         return prune.needed(all_runs)
 
     def _delete_old_journals(self, needed_runs: set[str]) -> None:
-        """Delete the cluster's journals that are no longer needed; recent ones are only marked as unneeded."""
+        """Delete the cluster's journals that are no longer needed; recent ones are only marked as unneeded.
+
+        ``needed_runs`` are needed now; a journal's own mark ``needed`` was set earlier, and may be outdated.
+        """
         oldest_first = sorted(self._cluster_journals.values(), key=lambda journal: (journal.summary.order, journal.run))
         excess_count = len(oldest_first) - KEPT_JOURNAL_COUNT
         for position, journal in enumerate(oldest_first):

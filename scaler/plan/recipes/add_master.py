@@ -83,7 +83,7 @@ def _runbook(
     # A new node stays cordoned until its etcd member votes, so part 3 uncordons it.
     steps += [spec for spec in node_join_before_etcd if not spec.has("uncordons-new-node")]
 
-    # 2. Join etcd. Nothing is rolled back on a host after its promotion.
+    # 2. Join etcd. Nothing is rolled back on a host once its member is promoted from learner to voting member.
     if own_etcd:
         if postpones_snapshot:
             steps += together(targets.not_yet_serving, "etcd_steady", "etcd_snapshot")
@@ -95,7 +95,8 @@ def _runbook(
     steps += together(targets.masters, "control_plane_started", "balancers_updated")
     steps += node_join_after_control_plane
 
-    # 4. The other API servers restart last (etcd_lists_rolled), since no node gets a pod CIDR for the next 30 s.
+    # 4. Restart the other API servers with the new --etcd-servers (etcd_lists_rolled), and verify the control-plane
+    # membership (sets_equal). This follows the joins, since no node gets a pod CIDR for 30 s after the restart.
     steps += together(targets.masters, "etcd_lists_rolled", "sets_equal")
     steps += together(targets.becoming_balancers, "balancers_added")
     steps += together(targets.masters, "inventory_written")
@@ -108,6 +109,7 @@ def _install_and_test_steps(targets: _Targets) -> list[StepSpec]:
     steps += together(targets.former_workers, "nodes_cordoned")
     for name in targets.former_workers:
         steps += together([name], "nodes_drained")
+    # A node's local load balancer listens on the port that the API server needs.
     steps += together(targets.with_local_balancer, "local_balancer_stopped")
     steps += together(targets.not_yet_serving, "apiserver_rehearsed")
     return steps
@@ -116,8 +118,9 @@ def _install_and_test_steps(targets: _Targets) -> list[StepSpec]:
 def _node_steps(
     targets: _Targets, build: NodeBuild | None, rejoins: Mapping[str, Rejoin], *, with_cni_step: bool
 ) -> tuple[StepSpec, ...]:
-    """Return the steps by which the new masters join as nodes; no steps if ``build`` is None.
+    """Return the steps by which the new masters join as nodes.
 
+    ``build`` says how a node is installed; it is None if the masters do not join at this point of the plan.
     ``rejoins`` are the hosts that still have a node installed. All new masters are verified, also those that
     have joined already.
     """
@@ -164,10 +167,11 @@ def has_worker_node(host: Host, cluster: Cluster, state: ClusterState) -> bool:
     is_master_in_inventory = any(host.name == master.name for master in cluster.masters)
     if is_master_in_inventory:
         return False
-    # A Node that is still in its first join has run no workloads.
+    # scaler sets RUN_ANNOTATION during each join, and BEFORE_ANNOTATION only if the host was a node before.
     is_joining = add_node.RUN_ANNOTATION in node.metadata.annotations
     is_rejoining = BEFORE_ANNOTATION in node.metadata.annotations
     is_in_first_join = is_joining and not is_rejoining
+    # A Node that is still in its first join has run no workloads.
     return not is_in_first_join
 
 
@@ -201,6 +205,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     targets = _find_targets(cluster, state, hosts_to_add, host_states, rejoins)
     cni_needs_step_at_join = existing.needs_join_step
     steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, with_cni_step=cni_needs_step_at_join)
+    # In an adopted cluster, new hosts are modelled on an existing master and an existing node.
     reference_master = build.source
     reference_node = build.node_source
     untouched_hosts_text = build.untouched or _describe_untouched(cluster, targets)
@@ -208,6 +213,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
         change="add-master",
         cluster=cluster.name,
         hosts=tuple(hosts_to_add),
+        # Insert the operator's hooks; the "before-add" hooks run first.
         steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(already_masters),
         warnings=(*warnings, *risks),
@@ -218,6 +224,7 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
         inherited_variables=existing.inherited_variables,
         from_master=reference_master,
         from_model=reference_node,
+        # The /etc/hosts lines and the routes that existing hosts have for each node.
         entries=build.entries,
         rejoins=dict(rejoins),
     )
