@@ -93,6 +93,7 @@ def add_master(
     from scaler.app.inventories import read_managed
 
     with changing("add-master", flags) as command:
+        # A "managed" cluster is run by a cloud provider; for any other cluster, the result is None.
         cloud_cluster = read_managed(flags.cluster)
         if cloud_cluster is None:
             _add_master_hosts(command, hosts, host_flags, drain_flags, allow_even=allow_even)

@@ -217,6 +217,7 @@ class NewHostFlags:
         fields = {"name": canonical(self.name), "connection": connection, "node_ip": self.node_ip or None}
         names_in_errors = {"address": "HOST", "node_ip": "--node-ip"}
         source_in_errors = "the command line"
+        # Build the Host with the same checks as for a host of the inventory.
         return validate(source_in_errors, fields, names_in_errors)
 
     def _connection_to(self, address: str) -> dict[str, object]:

@@ -36,6 +36,7 @@ class _Console(Console):
 
     def print(self, *objects: Any, **options: Any) -> None:  # noqa: ANN401 - inherited
         """Print ``objects``, wrapped to the width of the console if that width is limited."""
+        # With ``soft_wrap``, the library rich does not wrap. scaler then wraps the text, and keeps commands whole.
         rich_wrapping_is_off = self.soft_wrap
         if rich_wrapping_is_off and self.width < _UNLIMITED:
             objects = tuple(map(self._wrapped, objects))

@@ -38,11 +38,14 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "run": outcome.run if outcome else None,
         "added": not_removed if plan.adds_to else [],
         "removed": removed,
+        # The requested hosts that were in the wanted state already; steps on such a host are a repair.
         "present": list(plan.present),
         "failed": {**refused, **failed},
         "left": partly_changed,
         "seconds": {step: round(duration, 3) for step, duration in seconds.items()},
+        # The values that the steps have recorded, such as the path of an etcd snapshot.
         "measures": outcome.measures if outcome else {},
+        # Work left for the operator, because something was unreachable, such as the load balancer on one worker.
         "later": outcome.later if outcome else {},
         "warnings": list(outcome.warnings) if outcome else [],
         "changed": bool(succeeded),
@@ -62,14 +65,15 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
     if not failed:
         return None
     succeeded = len(outcome.succeeded) if outcome else 0
-    still_waiting = len(outcome.waiting) if outcome else 0
-    total = succeeded + len(failed) + still_waiting
+    with_unstarted_steps = len(outcome.waiting) if outcome else 0
+    total = succeeded + len(failed) + with_unstarted_steps
     summary = f"{succeeded} of {total} hosts succeeded\n"
     reasons = _failure_reasons(failed, outcome)
+    # ``by_host`` merges similar reasons, and then ends with a hint on where to find the details.
     # Suggest "runs show" only if it has every failure: the journal of a run lacks the refused hosts.
     if outcome and not refused:
-        closing_line = f"for each host: scaler runs show {outcome.run}"
-        reason_lines = by_host(reasons, closing_line)
+        details_hint = f"for each host: scaler runs show {outcome.run}"
+        reason_lines = by_host(reasons, details_hint)
     else:
         reason_lines = by_host(reasons)
     hint = "fix the cause, then run the same command again: it finishes what is missing"
@@ -110,7 +114,7 @@ def show(outcome: Outcome | None, *, verbose: bool = False, lost: Collection[str
         host_names = {*outcome.succeeded, *outcome.failed}
         grouped_warnings = by_named_host(warnings, host_names)
         paragraph(out(), shown(grouped_warnings, verbose=verbose), "yellow")
-    # These lines are never shortened: each has work for the operator, and no later command shows it.
+    # ``later`` is the work that the operator still has to do. It is never shortened: no other command shows it.
     for name, advice in outcome.later.items():
         paragraph(out(), f"later: {name}: {advice}", "yellow")
 
@@ -141,7 +145,10 @@ def _show_leftovers(leftovers_by_host: Mapping[str, Collection[str]], *, verbose
 
 
 def _notes(measures: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a note for each Node that a run has repaired, and for each copy of etcd's data that it has kept."""
+    """Yield a note for each Node that a run has repaired, and for each copy of etcd's data that it has kept.
+
+    ``measures`` are the values that the steps of the run have recorded.
+    """
     for name, repairs in sorted(measures.get("node_repairs", {}).items()):
         yield f"{name}: {'; '.join(repairs)}"
     for name, paths in sorted(measures.get("old_data", {}).items()):
@@ -151,7 +158,7 @@ def _notes(measures: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _show_membership(table: MembershipTable) -> None:
-    """Print a table with a row for each list of control-plane members, and a tick for each host in that list."""
+    """Print a row for each source that lists control-plane members, such as etcd, with a tick for each listed host."""
     grid = RichTable("membership", *table.hosts, box=SIMPLE, pad_edge=False)
     for row in table.rows:
         marks = ["✓" if host in row.hosts else "" for host in table.hosts]

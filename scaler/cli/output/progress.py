@@ -54,6 +54,7 @@ class ProgressPrinter:
         # Assigned whenever a spinner starts.
         self._spinner_label: _Elapsed
         self._step_started_at: datetime | None = None
+        # True in a run with many hosts: their failures and rollbacks are collected, and printed when the step ends.
         self._summarizes_hosts = False
         self._unprinted_failures: list[Event] = []
         self._unprinted_undone_hosts: list[str] = []

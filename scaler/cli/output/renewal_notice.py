@@ -30,6 +30,7 @@ def earliest_expiry(cluster: Cluster, outcome: Outcome | None) -> datetime | Non
     new_nodes_expiry = datetime.fromtimestamp(outcome.measures[CERTIFICATES_END], UTC)
     admin_pem = kubeconfig.client_certificate(cluster.settings.admin_kubeconfig)
     admin_expiries = [certificate.not_valid_after_utc for certificate in bundles.certificates(admin_pem)]
+    # A local cache has the earliest expiry of each worker. For the hosts of this run, its entries are outdated.
     cached_worker_certificates = last_seen.read(cluster)
     old_worker_expiries = [
         certificate.ends for certificate in cached_worker_certificates if certificate.host not in outcome.succeeded

@@ -55,15 +55,18 @@ class Report:
         self.verbose = verbose
         self.pipe_closed = False
         self.warnings: list[str] = []
+        # The hash of the plan; a user passes it to --expect to run only the plan that was reviewed.
         self.digest: PlanDigest | None = None
         # The plan that --expect refused.
         self.unexpected_plan: AnyPlan | None = None
+        # The plan that was approved to run.
         self.confirmed_plan: AnyPlan | None = None
         # Advice on updating the installer that built the cluster; it is printed after a result or an error.
         self.installer_update: Update | None = None
         # The ID of the commit that --commit made, or why it failed.
         self.commit_id = ""
         self.commit_error: ScalerError | None = None
+        # Whether --commit was given, so that the JSON result reports the commit.
         self._reports_commit = reports_commit
         self._console: Console | None = None
 
@@ -130,6 +133,7 @@ class Report:
             self.warn(self.commit_error.with_hint)
         error = error or self.commit_error
         if error:
+            # ``data["run"]`` is the ID of the run, if one was started.
             self._extend_hint(error, has_run=bool(data.get("run")))
         if self.output is Output.text:
             self._print_text(show, error)
@@ -193,6 +197,7 @@ class Report:
 
     def _print_ending(self) -> None:
         """Print the last lines of a result: the plan's digest, the commit, and the advice about the installer."""
+        # The digest of a plan that does not run is printed, so that the user can pass it to --expect after a review.
         if self.digest and self.digest.is_for_review:
             typer.echo(f"digest: {self.digest.value}")
         if self.commit_id:
@@ -202,7 +207,7 @@ class Report:
             typer.secho(f"later: {installer_name}: {hints.add_cluster_option(advice)}", fg="yellow")
 
     def _installer_advice(self) -> dict[str, str]:
-        """Return {installer name: advice} for the installer that built the cluster.
+        """Return {installer name: advice} on updating the third-party installer that built the cluster.
 
         The result is empty if there is no advice, or if the change was only planned.
         """
@@ -257,6 +262,7 @@ def _check_command_line(report: Report) -> None:
     context = get_current_context(silent=True)
     if context is None:
         return
+    # The module ``typed`` checks the command line as the user typed it.
     repeated_option_warnings = list(typed.check(context))
     unused_option_warnings = unused_options.warnings(report.command, context)
     for warning in repeated_option_warnings + unused_option_warnings:

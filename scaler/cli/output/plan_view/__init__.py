@@ -90,12 +90,14 @@ def _show_warnings(view: ChangeView) -> None:
     warnings = [f"warning: {warning}" for warning in view.plan.warnings]
     host_names = view.hosts_in_warnings()
     grouped_warnings = by_named_host(warnings, host_names)
+    # The grouped text has a full and a summarized form; ``shown`` picks one.
     text = shown(grouped_warnings, verbose=view.verbose)
     _print(text.splitlines(), style="yellow")
 
 
 def _show_unchanged_and_later_changes(plan: AnyPlan) -> None:
     """Print the things that the run leaves unchanged, and the changes that later runs of the command may make."""
+    # Some commands need several runs; the candidates are the hosts that the later runs may change.
     later_changes = plan.candidates if isinstance(plan, Plan) else {}
     description_of_unchanged = plan.untouched
     if description_of_unchanged:

@@ -29,6 +29,7 @@ def _common_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 
     The list of host names can be empty; the caller drops such a change.
     """
+    # The fence is a set of firewall rules that keeps permanently lost hosts away from etcd and the API servers.
     if plan.has_step("updates-fence"):
         yield _reachable(plan, [*cluster.masters, *cluster.etcd]), "update the rules of scaler-fence.service"
     yield from _backend_edits(plan, cluster)
@@ -73,6 +74,7 @@ def _backend_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     balancers = _running_balancers(plan, cluster)
     staying_masters = set(_staying_masters(plan, cluster))
     disabled_masters = staying_masters.intersection(plan.hosts_of("disables-backend"))
+    # A host that runs only etcd is no backend, so adding it leaves the list unchanged.
     if plan.has_step("sets-backends") and not plan.only_adds_etcd:
         yield balancers, _describe_new_backends(plan, cluster)
     elif plan.has_step("restarts-api-servers") or disabled_masters:
@@ -83,6 +85,7 @@ def _describe_new_backends(plan: Plan, cluster: Cluster) -> str:
     """Return the text for setting the backends, with the load balancer's configuration files if they are known."""
     from scaler.drivers import lb
 
+    # Prefer the files that planning found on existing load balancers; otherwise use the driver's fixed path, if any.
     config_paths = ", ".join(plan.balancer_files)
     if not config_paths:
         driver = lb.driver_for(cluster.settings.loadbalancer)
@@ -139,6 +142,7 @@ def _balancer_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     """Yield (host names, description) for the load balancers that are added, that stay, and that are removed."""
     vip = cluster.settings.vip
     programs = "the load balancer and Keepalived" if vip else "the load balancer"
+    # New hosts are not listed here; ``control_plane`` has the current masters, etcd members and load balancers.
     added_on_existing_hosts = [name for name in plan.hosts_of("adds-balancer") if name in cluster.control_plane]
     yield added_on_existing_hosts, f"configure and start {programs}"
 
@@ -158,6 +162,7 @@ def _hosts_file_and_route_edits(plan: Plan) -> Iterator[PlannedEdit]:
     """Yield (host names, description) for each change of /etc/hosts or of static routes.
 
     In an adopted cluster, hosts can have a line in /etc/hosts and a route for each node.
+    ``plan.entries`` names the hosts that have them, and the file that makes the routes persistent.
     """
     entries = plan.entries
     if entries is None:
@@ -187,7 +192,7 @@ def _cni_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
 
 
 def _reset_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
-    """Yield the resets of leaving hosts; hosts that are reset in the same way share an entry."""
+    """Yield (host names, description) for each group of leaving hosts that are reset in the same way."""
     hosts_by_text: dict[str, list[str]] = {}
     for name in plan.hosts_of("resets"):
         text = _describe_reset(plan, name, cluster)

@@ -123,6 +123,7 @@ def file_sources(plan: Plan, cluster: Cluster) -> Iterator[str]:
     new_hosts = plan.hosts_of("adds-node", "installs-member", "prefetches")
     # A host that joins again may still have its files.
     downloading = [name for name in new_hosts if not plan.keeps_files(name)]
+    # For each CPU architecture, the plan can name one running worker as the source.
     sources = list(plan.file_sources.values())
     if len(downloading) > 1:
         sources.append("each other")

@@ -62,7 +62,7 @@ def _numbered(title: str, lines: Iterable[str]) -> list[str]:
 def _phases_title(plan: AnyPlan) -> str:
     """Return the title of the phases, with the size of a batch if they are repeated for several batches."""
     batches = _batches(plan)
-    # Only a plan that both adds and removes hosts fills ``joins``.
+    # Only a plan that both adds and removes hosts fills ``joins``. Its hosts do not all pass the same phases.
     adds_and_removes_hosts = bool(plan.joins)
     if len(batches) <= 1 or adds_and_removes_hosts:
         return "Phases:"
@@ -75,6 +75,7 @@ def _batches(plan: AnyPlan) -> set[tuple[str, ...]]:
 
     A plan repeats its steps for each batch, so each occurrence of the last step has the hosts of one batch.
     """
+    # ``wants`` is the goal of a cloud plan, such as new sizes of pools, or the replacement of a pool.
     resizes_cloud_pool = isinstance(plan, PoolPlan) and bool(plan.wants.sizes) and not plan.wants.replacement
     if resizes_cloud_pool:
         # Such a plan terminates all machines together, so only the drains show the batches.
@@ -117,13 +118,17 @@ def _hosts_by_phase(plan: AnyPlan) -> dict[_Phase, list[str]]:
 
 
 def _phases_to_print(plan: AnyPlan) -> Iterator[tuple[_Phase, list[StepSpec]]]:
-    """Yield the phases with their steps, except those without labels and the waits after a change of etcd's members."""
+    """Yield the phases that the summary lists, with their steps; a phase without labels has nothing to print.
+
+    Steps tagged "guards-etcd" (health check, snapshot) are repeated between any two changes of etcd's members.
+    The summary leaves these repetitions out.
+    """
     previous_phase_name = ""
     for phase, specs in _split_into_phases(plan):
         # The serial phases, such as "Join etcd", change one etcd member at a time.
         follows_member_change = previous_phase_name in SERIAL_PHASES
-        is_wait_after_member_change = follows_member_change and all(spec.has("guards-etcd") for spec in specs)
-        if phase.step_labels and not is_wait_after_member_change:
+        repeats_etcd_guards = follows_member_change and all(spec.has("guards-etcd") for spec in specs)
+        if phase.step_labels and not repeats_etcd_guards:
             yield phase, specs
         previous_phase_name = phase.name
 

@@ -25,6 +25,7 @@ def describe(view: ChangeView, cluster: Cluster | CloudCluster, arrow: str) -> I
     plan = view.plan
     if isinstance(plan, PoolPlan):
         return _pool_counts(plan, arrow)
+    # This only narrows the types: a plan that is not for cloud pools is a ``Plan`` for a self-managed ``Cluster``.
     if not isinstance(plan, Plan) or not isinstance(cluster, Cluster):
         return ()
     command_specific_parts = view.result(cluster, arrow)
@@ -76,7 +77,7 @@ def _group_counts(plan: Plan, cluster: Cluster, arrow: str) -> Iterator[str]:
         # The inventory may already list a joining host.
         before = in_inventory - joining
         if group == plan.removes_from:
-            # The inventory may no longer list a leaving host.
+            # A leaving host counts for the group that it is removed from, even if the inventory no longer lists it.
             before |= leaving
         after = (before - leaving) | joining
         label = "etcd members" if group == "etcd" else group

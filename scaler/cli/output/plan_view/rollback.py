@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 def describe(view: ChangeView) -> Iterator[str]:
     """Yield the line "Rollback"; a plan that adds and removes hosts has a line for each direction."""
     plan = view.plan
+    # The replacement of a cloud's node pool has its own text.
     if isinstance(plan, PoolPlan) and plan.wants.replacement:
         yield replacement_view.rollback(plan, plan.wants.replacement)
     elif command_specific_text := view.rollback():
@@ -47,12 +48,13 @@ def _lines_by_direction(plan: AnyPlan) -> Iterator[str]:
 
 def _describe_for_hosts(plan: AnyPlan, names: set[str], *, are_leaving: bool) -> str:
     """Return how, and until which step, the hosts ``names`` are rolled back; all of them join, or all leave."""
-    steps_before_commit, point_of_no_return = _steps_until_commit(plan, names, are_leaving=are_leaving)
+    steps_to_undo, point_of_no_return = _steps_until_commit(plan, names, are_leaving=are_leaving)
     is_automatic = plan.on_failure != "stop"
     supports_manual_rollback = plan.kind.rollback_by is not None
     can_roll_back = is_automatic or supports_manual_rollback
-    if not has_undo(steps_before_commit) or not can_roll_back:
+    if not has_undo(steps_to_undo) or not can_roll_back:
         return NO_ROLLBACK
+    # A resumed run may be past the point of no return: a voting member of etcd is never removed automatically.
     are_voting_members_already = not are_leaving and _were_promoted(plan, names)
     if are_voting_members_already:
         return NO_ROLLBACK
@@ -83,7 +85,7 @@ def _steps_until_commit(plan: AnyPlan, names: set[str], *, are_leaving: bool) ->
 
 
 def _were_promoted(plan: AnyPlan, names: set[str]) -> bool:
-    """Return whether an earlier run has already promoted all the new masters or etcd members ``names``."""
+    """Return whether an earlier run has promoted all the joining hosts ``names`` to voting members of etcd."""
     if not isinstance(plan, Plan) or plan.adds_to not in {"masters", "etcd"}:
         return False
     # A plan installs only the hosts that are not voting members of etcd yet.
