@@ -65,6 +65,7 @@ class ChangeCommand:
             show=self._print_plan,
             confirm=partial(confirm, self.report, yes=self.flags.yes),
             new_observer=partial(ProgressPrinter, self.report),
+            # If a scheduled job runs the command, this refuses a plan that exceeds the job's limits.
             must_allow=limits.must_allow,
         )
 
@@ -130,18 +131,23 @@ class ChangeCommand:
 
         if self.flags.output is not Output.text:
             return
+        # A plan without steps of its own, like a rollback, cannot use the default view.
         custom_printer = proposal.custom_printer
         if custom_printer:
             custom_printer()
         else:
             plan_view.show(proposal.plan, session.cluster, verbose=self.flags.verbose)
+        # An installer like Kubespray has its own inventory, which the plan may make outdated.
         installer_update = proposal.installer_update
         if installer_update:
             advice = hints.add_cluster_option(installer_update.text)
             typer.secho(f"warning: {installer_update.name}: {advice}", fg="yellow")
 
     def _report_run(self, cluster: Cluster, plan: Plan, run: Outcome | None, refused: dict[str, str]) -> None:
-        """Print the command's result, and the date by which certificates must be renewed, if there is one."""
+        """Print the command's result, and the date by which certificates must be renewed, if there is one.
+
+        ``run`` is None if nothing was run. ``refused`` has the reason for each host that the plan leaves out.
+        """
         from scaler.cli.output import outcome, renewal_notice
 
         plan_only = self.flags.plan
@@ -155,6 +161,8 @@ class ChangeCommand:
             outcome.show(run, verbose=self.flags.verbose, lost=hosts_lost_in_maintenance(plan))
             if earliest_expiry:
                 renewal_notice.show(cluster, earliest_expiry)
+
+            # The output format decides: ``data`` is for programs, ``show`` prints text for people.
 
         self.report.result(data, show, error)
 

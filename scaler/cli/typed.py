@@ -59,11 +59,11 @@ def check(ctx: Context) -> Iterator[str]:
     _refuse_empty_arguments(ctx, typed_words)
     for option in options:
         if option.name in typed_words and not option.multiple:
-            flag = option.opts[0]
+            option_spelling = option.opts[0]
             words = typed_words[option.name]
             parsed_value = ctx.params.get(option.name)
-            _check_value(flag, word=words[-1], value=parsed_value)
-            yield from _check_repeats(flag, words)
+            _check_value(option_spelling, word=words[-1], value=parsed_value)
+            yield from _check_repeats(option_spelling, words)
 
 
 def _parse_with_repeats(ctx: Context, options: Sequence[TyperOption]) -> dict[str, Any]:

@@ -25,6 +25,7 @@ class _Unused(NamedTuple):
             return False
         if self.only_with_option and self.only_with_option not in given_options:
             return False
+        # A rule without this condition names no option, and so passes.
         return self.only_without_option not in given_options
 
 
@@ -80,6 +81,7 @@ def warnings(command: str, context: Context) -> list[str]:
         return []
     from scaler.app.inventories import read_managed
 
+    # A command that has no --cluster gets the rules for self-managed clusters.
     if "cluster" not in context.params:
         return self_managed_warnings
     managed_cluster = read_managed(context.params["cluster"])

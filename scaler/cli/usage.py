@@ -72,7 +72,7 @@ class ScalerCommand(TyperCommand):
         A bad value of an option with a range gets a message that names the range. An unknown option that other
         tools have gets scaler's synonym as a suggestion.
         """
-        # The words are checked later, for repeated and empty values.
+        # Keep the raw command line, which ``typed.check`` later searches for repeated and empty values.
         ctx.meta[COMMAND_LINE_KEY] = tuple(args)
         try:
             return super().parse_args(ctx, args)

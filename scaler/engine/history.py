@@ -137,6 +137,7 @@ class Run:
     def order(self) -> tuple[datetime, str]:
         """Return the sort key: the time from the index of shared journals or else the start time, then the name."""
         earliest_time = datetime.min.replace(tzinfo=UTC)
+        # The index has the true order of runs, even if the clocks of their machines disagree.
         time = self.shared_sort_time or self.began or earliest_time
         return (time, self.name)
 
@@ -226,7 +227,7 @@ class Run:
             return set()
         journal_is_damaged = bool(self.problem)
         if journal_is_damaged and self.end:
-            # Events of steps may be missing, so only the event that ended the run counts.
+            # Events of steps may be missing, so rely on the run's last event, which lists the hosts that succeeded.
             succeeded_hosts = self.hosts if self.status == "done" else self.end.hosts
             return set(succeeded_hosts)
         planned_steps = defaultdict(list)
@@ -319,7 +320,7 @@ def runs(cluster: str) -> list[Run]:
     """Return all runs on ``cluster`` since it was built, oldest first, including those whose journal cannot be read."""
     current_runs = []
     for run in _read_all(cluster):
-        # Only a self-managed cluster can be built again at its address.
+        # A self-managed cluster may have been built again at the same address since the run.
         is_self_managed = isinstance(run.plan, Plan)
         is_of_former_cluster = is_self_managed and run_clusters.was_rebuilt(cluster, run.name)
         if not is_of_former_cluster:
@@ -342,7 +343,7 @@ def _merge_copies(all_runs: Iterable[Run], downloads_dir: Path, entries: Mapping
     """Mark the downloaded runs, update all runs from the index ``entries``, and return each once, oldest first.
 
     A run may have both a local journal and a downloaded copy in ``downloads_dir``. The local journal is chosen,
-    unless the copy is more complete.
+    unless it has lost events that the copy still has.
     """
     chosen: dict[str, Run] = {}
     for run in all_runs:
@@ -420,7 +421,7 @@ class OpenRunTracker:
             self.add(run)
 
     def add(self, run: Run) -> set[str]:
-        """Add the next run, and return the names of the earlier runs that it relieves of an incomplete host.
+        """Add the next run, and return the names of the earlier runs that stop being responsible for a host.
 
         A host's open runs are those that left it incomplete; the last of them is responsible for the host.
         """
@@ -437,8 +438,10 @@ class OpenRunTracker:
             responsible_before = self._responsible_run_name(host)
             is_in_plan = host in planned_hosts
             open_runs = self.open_runs_by_host.get(host, []).copy()
+            # An omitted host is updated only if the earlier run is still responsible for it.
             if is_in_plan or responsible_before == earlier_run_name:
                 _update_open_runs(open_runs, run, run.plan, host, is_in_plan=is_in_plan)
+            # An update either appends or removes runs, so the length shows any change.
             has_changed = len(open_runs) != len(self.open_runs_by_host.get(host, []))
             if responsible_before and has_changed:
                 relieved_run_names.add(responsible_before)
@@ -482,6 +485,7 @@ def _update_open_runs(open_runs: list[Run], run: Run, plan: AnyPlan, host: str, 
     if run.abandons and not is_in_plan:
         _remove_abandoned_runs(open_runs, host)
         return
+    # Only an addition, a removal, or maintenance like a reboot counts as leaving a host incomplete or finishing it.
     adds_or_removes_host = not plan.keeps_in_place(host)
     if adds_or_removes_host or plan.kind.effect == "maintenance":
         _apply_host_result(open_runs, run, plan, host, is_in_plan=is_in_plan)
@@ -505,6 +509,7 @@ def _apply_host_result(open_runs: list[Run], run: Run, plan: AnyPlan, host: str,
     elif not is_in_plan or host in run.finished:
         _remove_completed_runs(open_runs, plan.kind)
     elif run.running or host in run.incomplete:
+        # The index of shared journals sets this flag when the later run's own journal is no longer known.
         if not run.is_finished_by_later_run:
             open_runs.append(run)
     else:
@@ -538,7 +543,7 @@ def _remove_rolled_back_runs(open_runs: list[Run], rollback: Run, host: str) -> 
 
 
 def _remove_completed_runs(open_runs: list[Run], change: ChangeEntry) -> None:
-    """Remove from ``open_runs``, a host's incomplete runs, the runs that the finished ``change`` completes.
+    """Remove from ``open_runs``, a host's incomplete runs, the runs that a finished run of kind ``change`` completes.
 
     Maintenance, like a reboot, completes only the latest runs of the same kind. Any other change completes all runs.
     """
@@ -703,6 +708,7 @@ class History:
         """Add ``run`` to the lookup tables: as a follower of the run that it resumes or rolls back, and by host."""
         if run.plan is None:
             return
+        # The name is empty for a run that follows no other run.
         earlier_run_name = run.plan.rolls_back or run.plan.resumes
         self._followers_by_run_name[earlier_run_name].append(run)
         if run.is_rollback:

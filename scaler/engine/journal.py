@@ -78,6 +78,7 @@ class Reader:
 
     def __init__(self, path: Path) -> None:
         self._path = path
+        # Why the journal cannot be read completely; set while its events are read.
         self.problem = ""
 
     def __iter__(self) -> Iterator[Event]:
@@ -94,6 +95,7 @@ class Reader:
                 yield event
                 continue
             is_last = lines.tell() >= len(content)
+            # The first line has the plan, so its loss is always a problem.
             is_first = number == 1
             has_closing_brace = line.rstrip().endswith(b"}")
             is_cut_off = is_last and not is_first and not has_closing_brace
@@ -109,6 +111,7 @@ class Reader:
         if size <= MAX_BYTES:
             return file.read(MAX_BYTES).rstrip(b"\0")
         self.problem = f"{self._path} is larger than {MAX_BYTES // _MB} MB, the limit for a journal"
+        # The first line has the plan, which may take up to half of the limit.
         first_line = file.readline(MAX_BYTES // 2).rstrip(b"\n")
         # The tail covers the reserved space and the events before it.
         tail_bytes = 2 * RESERVED_BYTES

@@ -92,6 +92,7 @@ class Lease:
 
     def _must_be_unchanged_since_planning(self, current_version: str) -> None:
         """Raise StalePlanError if the Lease is known to have had another version when planning started."""
+        # Every run writes the Lease, which changes its resource version.
         if self._version_at_planning is not None and self._version_at_planning != current_version:
             raise StalePlanError(
                 f"another run changed cluster {self._cluster} after this one was planned",
@@ -145,6 +146,7 @@ class Lease:
     def release(self) -> None:
         """Release the Lease if this run still holds it; raises UnreachableError if the API does not answer."""
         with self._mutex:
+            # Even an attempt that failed may have acquired the Lease, if only its response was lost.
             if not self._tried_to_acquire or self._why_lost:
                 return
             for attempt in range(1, _RELEASE_ATTEMPTS + 1):
@@ -179,6 +181,7 @@ class Lease:
         """Write this run as the holder if the Lease still has ``version``."""
         # Take the time before the request, so that this run sees the Lease expire before other clients do.
         sent_at = self._read_clocks()
+        # The write may succeed although its response is lost, so ``release`` must check the Lease from now on.
         self._tried_to_acquire = True
         self._cached_lease = lease.write(self._kube, self._holder, self._duration_seconds, self._clock.now(), version)
         self._renewed_at = sent_at
@@ -212,14 +215,14 @@ def hold_lease(
     def renew() -> None:
         """Renew the Lease periodically until the run has ended."""
         renewal_interval = seconds / _RENEWALS_PER_DURATION
-        wait = renewal_interval
-        while not ended.wait(wait):
-            wait = renewal_interval
+        wait_seconds = renewal_interval
+        while not ended.wait(wait_seconds):
+            wait_seconds = renewal_interval
             try:
                 lease.renew()
             except ScalerError:
                 # The API may not answer for a moment while masters are changed: retry until the Lease expires.
-                wait = renewal_interval / 4
+                wait_seconds = renewal_interval / 4
 
     thread = threading.Thread(target=renew, daemon=True)
     try:

@@ -60,19 +60,21 @@ def try_test_pods(session: Connected, plan: AnyPlan, run: str) -> str:
     opened = False
 
     def submit(pods: admission.Needed) -> str:
-        """Submit ``pods``, opening the namespace on first use. A refusal raises, so the warning is always empty."""
+        """Submit ``pods``, opening the namespace on first use; raises RefusedError if they are refused."""
         nonlocal opened
         if not opened:
             namespace.open()
             opened = True
         admission.try_pods(namespace, pods)
+        # ``_try_all`` expects a warning about an uncertain result, but this result is certain.
         return ""
 
     try:
-        # The returned warning is dropped: the steps themselves report the tests that they could not run.
+        # This returns a warning about tests that cannot run. It is dropped, since the steps report those tests too.
         _try_all(plan, needed, submit, will_run=True)
     finally:
         clean_up_warning = ""
+        # A namespace that the user has configured is never deleted.
         if opened and namespace.temporary:
             clean_up_warning = namespace.clean_up()
     return clean_up_warning
@@ -92,6 +94,7 @@ def _try_all(plan: AnyPlan, needed: admission.Needed, submit: _SubmitPods, *, wi
     """
     drain_warning = ""
     drain_caveat = ""
+    # Before a drain, a test pod checks that the cluster can still start pods.
     if needed.drains:
         drain_pods = admission.Needed(needed.image, drains=True)
         try:
@@ -99,15 +102,16 @@ def _try_all(plan: AnyPlan, needed: admission.Needed, submit: _SubmitPods, *, wi
         except RefusedError as e:
             # A drain skips its test pod, and warns, if the kubeconfig may not create namespaces.
             drain_skips_pod = isinstance(e, NotAllowedError)
+            # An admission webhook that is down refuses the pod now, but may be back by the time of the drain.
             drain_waits_for_webhook = _drain_retries_webhook(e, plan, needed, will_run=will_run)
             if not drain_skips_pod and not drain_waits_for_webhook:
                 raise _preflight_error(e) from e
             if drain_waits_for_webhook:
                 drain_caveat = " (the new node joins, but the old one is drained only once the webhook answers)"
-    nodes_to_test = needed.joining
-    if not nodes_to_test:
+    taints_per_new_node = needed.joining
+    if not taints_per_new_node:
         return drain_warning
-    smoke_test_pods = admission.Needed(needed.image, joining=nodes_to_test)
+    smoke_test_pods = admission.Needed(needed.image, joining=taints_per_new_node)
     smoke_test_warning = _try_smoke_tests(plan, smoke_test_pods, submit, drain_caveat)
     return smoke_test_warning or drain_warning
 
@@ -132,6 +136,7 @@ def _try_smoke_tests(plan: AnyPlan, pods: admission.Needed, submit: _SubmitPods,
         return submit(pods)
     except (RefusedError, KubeError) as e:
         refused_error = e if isinstance(e, RefusedError) else refused_pods(errors=[e])
+        # A full etcd or rejected credentials stop a join even without smoke tests.
         join_would_fail_too = blocks_joins(e)
         if join_would_fail_too:
             raise _preflight_error(refused_error) from e
@@ -163,6 +168,7 @@ def _needed_pods(session: Connected, plan: AnyPlan) -> admission.Needed | None:
     if isinstance(plan, Plan):
         taints_per_new_node = _taints_of_joining_nodes(session, plan)
     elif isinstance(plan, PoolPlan):
+        # The new nodes of a managed cluster's pool are assumed to have no taints.
         no_taints: tuple[Taint, ...] = ()
         taints_per_new_node = [no_taints] * _count_pool_nodes_to_test(plan)
     if not taints_per_new_node and not drain_needs_pod:
@@ -182,13 +188,15 @@ def _count_pool_nodes_to_test(plan: PoolPlan) -> int:
 
 def _taints_of_joining_nodes(session: Connected, plan: Plan) -> list[tuple[Taint, ...]]:
     """Return the taints that each node of the plan's largest batch has during its smoke tests."""
-    # Masters join one at a time, workers together.
+    # A batch is the nodes that are tested together, so the largest one needs the most pods at once.
     largest_batch = max(plan.batches("smoke-tests"), key=len, default=())
     nodes_with_startup_taint = startup_taint.choose_nodes(session.kube, plan)
     taints_per_node = []
     for name in largest_batch:
+        # A new node is still cordoned during its smoke tests.
         taints = [startup_taint.TAINT, CORDON] if name in nodes_with_startup_taint else [CORDON]
         pool_name = plan.host(name).pool
+        # The failure domain affects only the labels.
         pool_taints = labels_and_taints(session.cluster.settings.pools, pool_name, failure_domain=None).taints
         # Convert the taints of the inventory to the type that Nodes have.
         taints += [Taint.model_validate(taint.model_dump()) for taint in pool_taints]
