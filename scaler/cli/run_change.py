@@ -162,8 +162,7 @@ class ChangeCommand:
             if earliest_expiry:
                 renewal_notice.show(cluster, earliest_expiry)
 
-            # The output format decides: ``data`` is for programs, ``show`` prints text for people.
-
+        # The output format decides: ``data`` is for programs, ``show`` prints text for people.
         self.report.result(data, show, error)
 
 
