@@ -82,6 +82,7 @@ def _send(
         source_worker = context.cluster.hosts().get(source_name)
         hosts_run_etcd = context.is_master(first_host) or first_host in context.cluster.etcd
     files = list_files(first_host)
+    # With beside_etcd, a host flushes the files as they arrive, so that one large flush does not stall its etcd.
     transfer = Transfer(
         context.ssh, context.cluster.settings, files, context.say_in_any_step, beside_etcd=hosts_run_etcd
     )

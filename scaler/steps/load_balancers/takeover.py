@@ -42,10 +42,13 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
     ``down`` maps the name of each such load balancer to the error of the last contact.
     """
     down_hosts = [host for host in context.cluster.loadbalancers if host.name in down]
+    # If each node runs its own load balancer, there is no takeover to wait for.
     if not down_hosts or context.cluster.settings.balancer_on_each_node:
         return
+
     down_names = ", ".join(host.name for host in down_hosts)
     remaining_balancers = other_balancers(context, *down.keys())
+    # An unreachable host has its own exit code, so keep that type of error.
     any_unreachable = any(isinstance(cause, UnreachableError) for cause in down.values())
     error_type = UnreachableError if any_unreachable else StepError
     error_text = "".join(f"\n{cause.with_hint}" for cause in down.values())
@@ -54,6 +57,7 @@ def must_have_no_clients(context: StepContext, down: Mapping[str, ScalerError]) 
             f"no load balancer can be changed:{error_text}",
             hint=f"repair {down_names}, or set up a new load balancer: scaler add-loadbalancer HOST",
         )
+
     why_in_use = wait_while(
         context.clock,
         lambda: _why_in_use(context, down_hosts, remaining_balancers),

@@ -92,12 +92,14 @@ class UpdateLoadBalancers(NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
+        # adds_to names the inventory group that the hosts join; it is empty if they stay in their groups.
         plan_adds_hosts = bool(context.plan.adds_to)
         if not plan_adds_hosts:
             # The plan is a repair, so there are no former backends to restore.
             outdated_balancers = _outdated(context, context.masters)
             set_backends(context, outdated_balancers, context.masters, former=[])
             return {}
+        # An earlier step has added ``hosts``, the new masters, to context.masters.
         former_masters = hosts_except(context.masters, {host.name for host in hosts})
         set_backends(context, serving_balancers(context), context.masters, former_masters)
         return {}
@@ -127,6 +129,7 @@ def set_backends(
         return
     attempted = []
     try:
+        # The holder of the VIP comes last, so that a faulty change fails on a standby first.
         for balancer in vip_holder_last(context, balancers):
             context.say(f"{balancer.name}: setting the backends to {_names(masters)}")
             attempted.append(balancer)
@@ -139,7 +142,8 @@ def set_backends(
 def _update_and_verify(context: StepContext, balancer: Balancer, masters: Sequence[Host]) -> None:
     """Make ``masters`` the backends of ``balancer``; verify that it serves them, and that the API still answers."""
     driver = driver_of(context)
-    # An error in this block is suppressed if the load balancer's host turns out to be unreachable.
+    # The block reloads the configuration, which may itself stop the load balancer. So an error is suppressed only if
+    # the whole host is unreachable.
     with suppress_error_if_down(context, balancer, reloads=True):
         must_set_backends(driver, driver_clients(context), balancer, masters)
         must_serve(context, balancer, masters)

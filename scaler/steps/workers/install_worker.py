@@ -52,6 +52,7 @@ class InstallNode:
             if isinstance(result, ScalerError):
                 failures[host.name] = result.with_hint
             else:
+                # The playbook records the claim on the host: which cluster and run own the installation.
                 variables[host.name] = result | {"scaler_claim": _ownership_claim(context, host)}
         hosts_to_install = [host for host in hosts if host.name not in failures]
         failures |= send_ahead.install(
@@ -85,7 +86,10 @@ def _was_installed_before(context: StepContext, host: Host) -> bool:
 
 
 def _ownership_claim(context: StepContext, host: Host) -> dict[str, str]:
-    """Return the owner to record in the receipt on ``host``: cluster, node, run, and the digest of the CA."""
+    """Return the owner to record in the receipt on ``host``: cluster, node, run, and the digest of the CA.
+
+    The receipt is the file in which a host records what scaler has installed on it.
+    """
     secrets_directory = context.secrets(host.name)
     ca_digest = sha256(secrets_directory / "ca.crt")
     return {"cluster": context.cluster.name, "node": host.name, "run": context.run, "ca": ca_digest}

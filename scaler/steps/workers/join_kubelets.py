@@ -80,7 +80,9 @@ class _Join:
     def __init__(self, context: StepContext, installer: NodeInstaller, host: Host, pool: Threads) -> None:
         """Set the initial state of the join, and start the host's kubelet in a thread of ``pool``."""
         self.host = host
+        # Why the join has failed; empty as long as it has not.
         self.failure = ""
+        # Why a certificate request is not approved or signed; this alone does not end the join.
         self.request_problem = ""
         self.has_serving_certificate = False
         # The names of this join's requests for a serving certificate. A request that is already signed when it is first
@@ -90,6 +92,7 @@ class _Join:
         self._installer = installer
         self._pool = pool
         self._why_not_ready = "its kubelet has not reported"
+        # A heartbeat of the Node before this Unix time may come from an earlier kubelet.
         self._earliest_heartbeat = installer.earliest_heartbeat(context.clock)
         self._ready = False
         self._ssh_probe: Future[object] | None = None
@@ -136,6 +139,7 @@ class _Join:
         self._ready = False
         if node is not None:
             self._why_not_ready = node.why_not_ready
+            # The error is empty if the address is acceptable.
             self.failure = self._installer.address_error(self.host, node)
             self._ready = self._reports_ready(node)
         # A later step needs to know since when the Node has been Ready.
@@ -191,6 +195,7 @@ def _advance_joins(context: StepContext, watcher: Watcher, joins: Sequence[_Join
     """Approve new requests and inspect the Nodes; return the joins that have neither succeeded nor failed."""
     waiting = [join for join in joins if join.waiting]
     _approve_requests(context, watcher, waiting)
+    # Finished joins are included, since a different list of names would start a new watch.
     node_by_name = watched_nodes(watcher, [join.host.name for join in joins])
     for join in waiting:
         node = node_by_name.get(join.host.name)

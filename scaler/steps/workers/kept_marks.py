@@ -74,7 +74,7 @@ def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
 
 
 def forget(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
-    """Delete the ConfigMap of each of the ``hosts`` that has an entry in ``marks``."""
+    """Delete the ConfigMaps that store the marks of ``hosts``; skip a host whose name is not a key of ``marks``."""
     names = [_config_map_name(host) for host in hosts if host.name in marks]
     kube.delete(resources.CONFIG_MAPS, names, namespace=_NAMESPACE)
 

@@ -25,6 +25,7 @@ _READY_SINCE = RunState[dict[str, tuple[float, datetime | None]]](lambda _: {})
 
 def watched_nodes(watcher: Watcher, names: Sequence[str]) -> dict[str, Node]:
     """Return the existing Nodes among ``names``, by name."""
+    # The watcher uses the label selector if there are too many names to watch each Node separately.
     selector = f"{HOSTNAME} in ({','.join(names)})"
     nodes = [Node.model_validate(body) for body in watcher.get(resources.NODES, names, labels=selector)]
     return {node.name: node for node in nodes}

@@ -70,7 +70,8 @@ class RegisterNodes:
         # Hosts that keep their old pod CIDRs come first, before the controller manager can give these CIDRs away.
         hosts_without_node.sort(key=lambda host: 0 if _kept_cidrs(context.plan, host) else 1)
         _kept_cidrs_must_be_free(context, hosts_without_node)
-        # The binaries are sent in the background while the next steps run.
+        # The binaries are sent in the background while the next steps run. plan.rejoins has the hosts that already run
+        # as nodes.
         first_time_hosts = [host for host in hosts_without_node if host.name not in context.plan.rejoins]
         send_ahead.start_for_nodes(context, first_time_hosts)
         _claim_existing_nodes(context, hosts, existing)
@@ -127,7 +128,8 @@ def _delete_old_test_namespaces(context: StepContext, existing: Sequence[Node]) 
 def _create_nodes(context: StepContext, hosts_without_node: Sequence[Host], joining_names: Sequence[str]) -> None:
     """Create the Nodes of ``hosts_without_node``.
 
-    An earlier removal may have denied the nodes ``joining_names`` access to the API; their access is restored first.
+    ``joining_names`` are all hosts that join, with or without a Node. An earlier removal may have denied them access
+    to the API, so their access is restored first.
     """
     names_to_taint = startup_taint.choose_nodes(context.kube, context.plan, context.say)
     access_was_restored = node_access.admit(context.kube, joining_names)
@@ -244,11 +246,15 @@ def _needs_cidr(plan: Plan, settings: Settings) -> bool:
 
 
 def _marks_without_role(plan: Plan, settings: Settings, host: Host) -> Marks:
-    """Return the Node's labels, taints and annotations from three sources, of which the last wins."""
+    """Return the Node's labels, taints and annotations without the default marks of a master's role.
+
+    The inventory (pool and failure domain) overrides the plan's marks for this host, which override the installer's.
+    """
     from_installer = node_installer(plan).marks
     from_plan = plan.marks.get(host.name, Marks())
     pool = host.pool if plan.adds_to == "workers" else None
     configured = labels_and_taints(settings.pools, pool, host.failure_domain)
+    # The inventory and the Node have different classes for a taint, so convert through dicts.
     taints_as_dicts = [taint.model_dump() for taint in configured.taints]
     from_inventory = Marks.model_validate({"labels": configured.labels, "taints": taints_as_dicts})
     return from_installer | from_plan | from_inventory
@@ -275,6 +281,7 @@ def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str,
     """Return the Node to create for ``host``; if ``tainted``, it has the startup taint in place of a cordon."""
     comma_separated_cidrs = node_installer(context.plan).pod_cidrs.get(host.name, "")
     planned_cidrs = _split_cidrs(comma_separated_cidrs)
+    # A host that joins again may keep its old CIDRs. If both are empty, the Node is created without any.
     cidrs = _kept_cidrs(context.plan, host) or planned_cidrs
     marks = _all_marks(context, host)
     if host.name in context.plan.rejoins:

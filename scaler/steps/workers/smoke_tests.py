@@ -67,6 +67,7 @@ def run_smoke_tests(
     Checks that did not run are recorded in the context. Raises UntestedError if the cluster lets no test run, unless
     the plan allows that.
     """
+    # A peer is another node that runs a test pod, as the other end of the network checks.
     peers = choose_peers(context.kube, names, existing, least_preferred, hosts)
     for faulty_peer_warning in peers.faulty.values():
         context.warn(faulty_peer_warning)
@@ -146,12 +147,13 @@ def _tolerate_blocked_addresses_on_master(context: RunContext, result: NodeResul
     if not is_master:
         return result
     check_as_not_run = failure.model_copy(update={"outcome": "not run"})
+    # with_checks replaces the earlier result of the same check.
     return result.with_checks([check_as_not_run])
 
 
 def _basic_checks(results: Iterable[Result]) -> tuple[Result, ...]:
     """Return ``results`` without the checks of DNS, of the second IP family and of verify_addresses."""
-    # These are the checks that can fail through a fault of the whole cluster.
+    # The checks to leave out are the ones that can fail through a fault of the whole cluster.
     extra_check_names = cluster_faults.CHECKS
     return tuple(result for result in results if result.check not in extra_check_names)
 
@@ -193,6 +195,7 @@ def _with_dns_cache_state(result: NodeResult, cache: dns.DnsCache | None) -> Nod
 
 def _tolerate_missing_dns_cache(result: NodeResult, cache: dns.DnsCache | None) -> NodeResult:
     """Count a failed check of DNS as not run if the node lacks its DNS cache through no fault of its own."""
+    # A node-local DNS cache is "excused" if, for example, it is Ready on no node at all.
     node_is_not_at_fault = cache is not None and cache.excused
     if node_is_not_at_fault:
         # For such a cache, this changes the outcome of the DNS check from "failed" to "not run".
@@ -256,6 +259,7 @@ def _run_checks(
     scratch = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     features = _read_features(context, names)
     all_checks = checks.checks()
+    # With quick=True, each node gets one small pod that bypasses the scheduler.
     verification = Verification(scratch, features, all_checks, image=context.verify_image, quick=True)
     results: list[NodeResult] = []
     try:
@@ -263,6 +267,7 @@ def _run_checks(
         scratch.wait_until_deleted()
         verification.begin()
         # Nothing is reported yet, since the results can still change below.
+        # peers.names are the chosen peers; the spare ones are tried if the chosen ones run no test pod.
         results = verification.verify(names, peers.names, report=lambda _: None, spare=peers.spare)
         results = [_tolerate_missing_dns_cache(result, dns_caches.get(result.node)) for result in results]
 
@@ -298,8 +303,8 @@ def _recheck_network(verification: Verification, results: list[NodeResult], peer
     another_peer_might_help = any(network_faults.is_in_doubt(result) for result in results)
     if not another_peer_might_help:
         return results
-    all_peers = peers.names + peers.spare
-    usable_peers = [name for name in all_peers if name not in verification.unusable]
+    chosen_and_spare_peers = peers.names + peers.spare
+    usable_peers = [name for name in chosen_and_spare_peers if name not in verification.unusable]
     return network_faults.recheck(verification, results, usable_peers)
 
 
@@ -315,6 +320,7 @@ def _usable_old_nodes(
     for result in results:
         used_peers.extend(result.peers)
     # dict.fromkeys drops duplicates and keeps the order.
+    # peers.names are the nodes that were chosen as peers, and peers.spare are their substitutes.
     peers_in_order = dict.fromkeys([*used_peers, *peers.names, *peers.spare])
     return [usable_by_name[name] for name in peers_in_order if name in usable_by_name]
 
@@ -335,6 +341,7 @@ def _warn_of_single_stack_pods(context: RunContext, verification: Verification, 
 def _warn_of_unusable_peers(context: RunContext, reason_by_node: Mapping[str, str]) -> None:
     """Warn about the first few unusable peers with their reasons, and list the others in one more warning."""
     names = list(reason_by_node)
+    # PEERS is the usual number of peers in a test.
     max_detailed_warnings = PEERS
     for name in names[:max_detailed_warnings]:
         context.warn(f"node {name} cannot take part in the smoke tests: {reason_by_node[name]}")
@@ -397,6 +404,7 @@ class RunSmokeTests:
         failures |= readiness.wait_until_stable(context, passed)
 
         if context.cluster.settings.verify_daemonsets == "require":
+            # This step also tests rebooted and upgraded nodes, to which the setting does not apply.
             stable_new_nodes = [name for name in _joining_nodes(context, names) if name not in failures]
             failures |= daemon_pods.require_or_keep_cordoned(context, stable_new_nodes)
 

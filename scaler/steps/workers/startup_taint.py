@@ -25,7 +25,7 @@ TAINT = Taint(key=STARTUP_TAINT, effect="NoSchedule")
 def candidates(plan: Plan) -> set[str]:
     """Return the names of the nodes that may get the startup taint: the new workers that belong to a pool.
 
-    The taint serves the autoscaler, which manages no other nodes.
+    The taint shows the Cluster Autoscaler that a node is still starting. The autoscaler manages only pools.
     """
     if plan.adds_to != "workers":
         return set()
