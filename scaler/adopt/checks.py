@@ -70,7 +70,7 @@ def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
         yield _Check(new_node, partial(of_model, workers=workers))
     if settings.installer in {"kubeadm", "kubespray"}:
         return
-    changes = [name for name in CONTROL_PLANE if "master" in name or not cluster.own_etcd]
+    changes = [name for name in CONTROL_PLANE if "master" in name or not cluster.has_stacked_etcd]
     yield _Check(
         changes, lambda _: session.installer.masters.must_be_changeable(session.ssh, settings, cluster.masters)
     )
@@ -81,7 +81,7 @@ def _checks(session: Session, workers: Workers) -> Iterator[_Check]:
     yield _Check(["add-etcd", "remove-etcd"], _check_external_etcd)
     for check in (_check_reference, _check_parity):
         yield _Check(_NEW_MASTER, partial(check, group="masters"))
-        if not cluster.own_etcd:
+        if not cluster.has_stacked_etcd:
             yield _Check(["add-etcd"], partial(check, group="etcd"))
 
 
@@ -154,13 +154,15 @@ def _check_etcd_version(session: Session) -> None:
 
 
 def _check_external_etcd(session: Session) -> None:
-    if session.cluster.own_etcd:
+    if session.cluster.has_stacked_etcd:
         raise _RefusalError("etcd runs on the masters", hint="add or remove a master instead")
 
 
 def _check_reference(session: Session, group: Group) -> None:
     cluster, directory = session.cluster, session.cluster.settings.pki_dir
-    wanted = [(master.ETCD,)] * (group == "etcd" or cluster.own_etcd) + [master.CONTROL_PLANE] * (group == "masters")
+    wanted = [(master.ETCD,)] * (group == "etcd" or cluster.has_stacked_etcd) + [master.CONTROL_PLANE] * (
+        group == "masters"
+    )
     read = partial(master.read, session.ssh, getattr(cluster, group)[0], secrets=False)
     results = [catch_error(partial(read, each)) for each in wanted]
     if errors := [each for each in results if isinstance(each, ScalerError)]:

@@ -84,7 +84,7 @@ def _run_preflight(session: Session, own: Collection[str]) -> list[Finding]:
     cluster = session.cluster
     check = partial(preflight.inspect, session, state=NO_CLUSTER, ca=b"", endpoints=())
     findings = check([host for host in cluster.masters if host.name not in own], becomes="masters")
-    if not cluster.own_etcd:
+    if not cluster.has_stacked_etcd:
         findings += check([host for host in cluster.etcd if host.name not in own], becomes="etcd")
     return [finding for finding in findings if finding.check not in _OF_CLUSTERS]
 

@@ -309,7 +309,7 @@ class Tracker:
 def _roles_of(cluster: Cluster, group: str) -> list[str]:
     """Return the roles of a host in ``group``; a master can also be an etcd member and a worker."""
     roles = [group]
-    if group == "masters" and cluster.own_etcd:
+    if group == "masters" and cluster.has_stacked_etcd:
         roles.append("etcd")
     if group == "masters" and cluster.settings.master_is_worker:
         roles.append("workers")

@@ -101,7 +101,10 @@ class Run:
                 self.undone.update(event.hosts)
 
     def _extract_plan(self, first_event: Event) -> Event:
-        """Store the change and the plan of the journal's first event; return the event without the plan."""
+        """Store the plan of the journal's first event, with the name and the catalog entry of its change.
+
+        Returns the event without the plan. Sets ``problem`` if the event is not the start of a run.
+        """
         if first_event.kind != "run-started":
             self.problem = f"{self.path} has no beginning"
             return first_event

@@ -112,7 +112,7 @@ def _try_all(plan: AnyPlan, needed: admission.Needed, submit: _SubmitPods, *, wi
     if not taints_per_new_node:
         return drain_warning
     smoke_test_pods = admission.Needed(needed.image, joining=taints_per_new_node)
-    smoke_test_warning = _try_smoke_tests(plan, smoke_test_pods, submit, drain_caveat)
+    smoke_test_warning = _check_smoke_pod_admission(plan, smoke_test_pods, submit, drain_caveat)
     return smoke_test_warning or drain_warning
 
 
@@ -126,7 +126,7 @@ def _drain_retries_webhook(error: RefusedError, plan: AnyPlan, needed: admission
     return will_run and error.what == PODS
 
 
-def _try_smoke_tests(plan: AnyPlan, pods: admission.Needed, submit: _SubmitPods, drain_caveat: str) -> str:
+def _check_smoke_pod_admission(plan: AnyPlan, pods: admission.Needed, submit: _SubmitPods, drain_caveat: str) -> str:
     """Try the ``pods`` of the smoke tests, and return a warning, or an empty string.
 
     ``drain_caveat`` is appended to the messages about skipping the tests.

@@ -283,7 +283,7 @@ class TemplateMasters(MasterInstaller):
         """Return the binaries of etcd, of the control plane, or of both."""
         settings = context.cluster.settings.for_host(host)
         files = etcd_binaries(settings) if group == "etcd" else master_binaries(settings)
-        has_member = group == "etcd" or context.cluster.own_etcd
+        has_member = group == "etcd" or context.cluster.has_stacked_etcd
         return from_store(context.store, [each for each in files if has_member or each.component != "etcd"])
 
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
@@ -300,7 +300,7 @@ class TemplateMasters(MasterInstaller):
     def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
         """Return the SANs that follow from the inventory; a certificate that the operator provided may lack some."""
         names: dict[str, Sequence[str]] = {}
-        if group == "etcd" or cluster.own_etcd:
+        if group == "etcd" or cluster.has_stacked_etcd:
             member = credentials.etcd_subject(host, cluster.settings.etcd_cert_sans)
             names = dict.fromkeys((f"{PKI}/server.crt", f"{PKI}/peer.crt"), (*member.dns, *member.addresses))
         if group == "masters":

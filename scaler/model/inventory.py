@@ -381,7 +381,7 @@ class Cluster(Value):
         return self.settings.cluster_name
 
     @property
-    def own_etcd(self) -> bool:
+    def has_stacked_etcd(self) -> bool:
         """Return whether etcd is stacked: all its members run on masters."""
         masters = {host.name for host in self.masters}
         return all(host.name in masters for host in self.etcd)

@@ -93,7 +93,7 @@ class NewHost(NamedTuple):
     @property
     def has_member(self) -> bool:
         """Return whether a member of etcd will run on the host."""
-        return self.becomes == "etcd" or (self.becomes == "masters" and self.cluster.own_etcd)
+        return self.becomes == "etcd" or (self.becomes == "masters" and self.cluster.has_stacked_etcd)
 
     @property
     def ours(self) -> bool:

@@ -114,7 +114,7 @@ def _services(cluster: Cluster, host: Host, becomes: str, model: WorkerModel | N
     if model:
         texts = {unit: _environment_text(model, unit) for unit in model.units}
     else:
-        master = (*_NODE, *_CONTROL_PLANE, *(["etcd"] if cluster.own_etcd else []))
+        master = (*_NODE, *_CONTROL_PLANE, *(["etcd"] if cluster.has_stacked_etcd else []))
         texts = {f"{name}.service": "" for name in {"workers": _NODE, "masters": master, "etcd": ("etcd",)}[becomes]}
         own = cluster.variables_of(host).get("kubelet_environment")
         if isinstance(own, list) and becomes != "etcd":

@@ -117,9 +117,9 @@ class StepContext(RunContext):
         return directory
 
     @property
-    def own_etcd(self) -> bool:
+    def has_stacked_etcd(self) -> bool:
         """Return whether etcd runs on the masters, one member each, and not on its own hosts."""
-        return self.cluster.own_etcd
+        return self.cluster.has_stacked_etcd
 
     def was_member(self, host: Host) -> bool:
         """Return whether ``host`` joins again without a removal before; what other hosts have for it is not undone."""

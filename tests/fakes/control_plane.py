@@ -341,7 +341,7 @@ class FakeControlPlane:
         cluster = self.context.cluster
         children = {}
         for group in ("masters", "etcd", "loadbalancers", "workers", "standby"):
-            same = group == "etcd" and cluster.own_etcd
+            same = group == "etcd" and cluster.has_stacked_etcd
             hosts = {h.name: None if same else {"ansible_host": h.address} for h in getattr(cluster, group)}
             children[group] = {"hosts": hosts}
         text = yaml.safe_dump({"all": {"children": children}}, sort_keys=False)

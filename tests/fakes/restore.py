@@ -153,7 +153,7 @@ class RestorableCluster(FakeControlPlane):
 
     def _issue(self, host: Host, *, etcd_only: bool = False) -> dict[str, bytes]:
         """Issue the credentials once for all tests."""
-        key = host.name, etcd_only, self.context.own_etcd, (self.settings.pki_dir / "ca.crt").read_bytes()
+        key = host.name, etcd_only, self.context.has_stacked_etcd, (self.settings.pki_dir / "ca.crt").read_bytes()
         if key not in _ISSUED:
             _ISSUED[key] = super()._issue(host, etcd_only=etcd_only)
         return _ISSUED[key]

@@ -106,7 +106,7 @@ def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], No
 def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster and the new hosts, and return the plan; nothing is changed."""
     cluster = session.cluster
-    if cluster.own_etcd:
+    if cluster.has_stacked_etcd:
         names = " ".join(host.name for host in hosts)
         raise InputError(
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",

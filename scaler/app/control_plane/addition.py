@@ -239,9 +239,8 @@ def _inspect_network(
 ) -> networks.NetworkSnapshot:
     """Read the pod network and the setup of the nodes; the ``joining`` and ``lost`` masters are not queried."""
     skipped_names = [host.name for host in (*joining, *lost)]
-    etcd_runs_on_masters = session.cluster.own_etcd
     # A CNI that stores its data in etcd may still list the lost members, and must recognise their addresses.
-    lost_etcd_members = lost if etcd_runs_on_masters else ()
+    lost_etcd_members = lost if session.cluster.has_stacked_etcd else ()
     return networks.inspect(session, state, without=skipped_names, lost=lost_etcd_members)
 
 
@@ -282,8 +281,7 @@ def _read_membership(session: Session, hosts: Sequence[Host], becomes: Group, lo
     context = session.context_for_planning(ADD_COMMANDS[becomes], (*hosts, *lost), adds_to=becomes, dead=lost_names)
     # Some clusters run a load balancer on every worker. Query all of those only if etcd runs on its own hosts:
     # the members of etcd then do not show which hosts are masters already.
-    etcd_runs_on_masters = session.cluster.own_etcd
-    query_balancers_on_workers = not etcd_runs_on_masters
+    query_balancers_on_workers = not session.cluster.has_stacked_etcd
     with balancer_checks.as_preflight_error():
         return membership.inspect(context, query_workers=query_balancers_on_workers, include_down_backends=True)
 
@@ -389,7 +387,7 @@ def _mismatch_error(
     removed_from_etcd = table.without_vote(members_in_inventory)
     other_removal_is_unfinished = any(name not in leaving for name in removed_from_etcd)
     if other_removal_is_unfinished:
-        hint = removal_advice(removed_from_etcd, on_masters=cluster.own_etcd)
+        hint = removal_advice(removed_from_etcd, on_masters=cluster.has_stacked_etcd)
     else:
         hint = mismatches[0].hint
     listing = "\n".join(mismatch.message for mismatch in mismatches)

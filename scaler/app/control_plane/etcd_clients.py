@@ -25,8 +25,7 @@ def add_to_plan(session: Session, plan: Plan) -> Plan:
     # The update needs the Kubernetes API; a plan ``without_api`` runs while that is down.
     if plan.without_api or has_nothing_to_update:
         return plan
-    etcd_runs_on_masters = cluster.own_etcd
-    if changed_group == "masters" and not etcd_runs_on_masters:
+    if changed_group == "masters" and not cluster.has_stacked_etcd:
         # The members of etcd stay the same.
         return plan
     driver = cni.driver_for(cluster.settings.cni)

@@ -34,8 +34,7 @@ class RunningHosts:
         cluster = session.cluster
         self._session = session
         self._group = becomes
-        etcd_runs_on_masters = cluster.own_etcd
-        runs_etcd = becomes == "etcd" or etcd_runs_on_masters
+        runs_etcd = becomes == "etcd" or cluster.has_stacked_etcd
         master_components = tuple(COMPONENTS)
         components: tuple[str, ...] = master_components if becomes == "masters" else ()
         if runs_etcd:

@@ -119,7 +119,7 @@ def inspect(
                 session, endpoint.for_clients(cluster, hosts, moves), state, hosts, dead=dead
             )
         nodes = [host.name for host in hosts if group == "masters"]
-        network = networks.may_leave(remaining, nodes, state, hosts if dead and cluster.own_etcd else ())
+        network = networks.may_leave(remaining, nodes, state, hosts if dead and cluster.has_stacked_etcd else ())
         drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
         return Removal(
             hosts=tuple(ordered),
@@ -215,7 +215,9 @@ def _wait_for_etcd(
     timeout: float = etcd_health.TIMEOUT_SECONDS,
 ) -> EtcdState:
     """Wait until etcd is stable for ``min_stable_seconds``, apart from the leaving members; return its state."""
-    going = [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.own_etcd else []
+    going = (
+        [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.has_stacked_etcd else []
+    )
     try:
         return etcd_health.wait_until_stable(
             session.etcd,

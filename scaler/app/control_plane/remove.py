@@ -48,7 +48,7 @@ def plan_members(
 ) -> Plan:
     """Inspect the cluster and the members to remove, and return the plan; nothing is changed."""
     cluster = session.cluster
-    if cluster.own_etcd:
+    if cluster.has_stacked_etcd:
         raise InputError(
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
             hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",

@@ -240,7 +240,7 @@ def _present_hosts(session: Session, group_by_host: Mapping[str, str]) -> set[st
     for name, group in group_by_host.items():
         if group == "workers" or (group != "etcd" and cluster.settings.masters_are_nodes):
             nodes.add(name)
-        elif group == "etcd" or cluster.own_etcd:
+        elif group == "etcd" or cluster.has_stacked_etcd:
             members.add(name)
         else:
             api_servers.add(name)

@@ -318,7 +318,7 @@ def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> Etcd
     urls = {listed.get(member.name, member.url) for member in etcd.voting_members}
     if not (difference := found.difference(urls)):
         return None
-    command, host = ("add-master", cluster.masters[0]) if cluster.own_etcd else ("add-etcd", cluster.etcd[0])
+    command, host = ("add-master", cluster.masters[0]) if cluster.has_stacked_etcd else ("add-etcd", cluster.etcd[0])
     down = {listed.get(member.name, member.url) for member in etcd.voting_members if not member.healthy}
     # The command refuses an etcd that is unhealthy, or that differs from the inventory.
     refused = command in cluster.settings.refused_commands or down or urls != set(listed.values())
@@ -331,7 +331,9 @@ def _membership_advice(cluster: Cluster, table: membership.MembershipTable) -> d
     removed = table.without_vote([host.name for host in cluster.etcd])
     # The list of a minority may be that of a member which was emptied, and has founded another cluster.
     if 0 < len(removed) < len(cluster.etcd) / 2:
-        return dict.fromkeys(table.differences(), membership.removal_advice(removed, on_masters=cluster.own_etcd))
+        return dict.fromkeys(
+            table.differences(), membership.removal_advice(removed, on_masters=cluster.has_stacked_etcd)
+        )
     repairs = _repairs(cluster, table)
     return {difference: f"repair it: scaler add-master {' '.join(names)}" for difference, names in repairs.items()}
 

@@ -349,7 +349,7 @@ class Uploader:
     def _delete_old_journals(self, needed_runs: set[str]) -> None:
         """Delete the cluster's journals that are no longer needed; recent ones are only marked as unneeded.
 
-        ``needed_runs`` are needed now; a journal's own mark ``needed`` was set earlier, and may be outdated.
+        A journal stays needed while it has that mark and is among ``needed_runs``. This method only removes marks.
         """
         oldest_first = sorted(self._cluster_journals.values(), key=lambda journal: (journal.summary.order, journal.run))
         excess_count = len(oldest_first) - KEPT_JOURNAL_COUNT

@@ -42,7 +42,7 @@ def move(
     ``entry`` is for the inventory of another tool. Without ``write``, only check the change.
     """
     hosts, known = list(hosts), cluster.hosts()
-    groups = [group, "etcd"] if group == "masters" and cluster.own_etcd else [group]
+    groups = [group, "etcd"] if group == "masters" and cluster.has_stacked_etcd else [group]
     groups += ["loadbalancers"] if group == "masters" and cluster.settings.masters_are_loadbalancers else []
     masters, workers, standby = map(cluster.group_name, ("masters", "workers", "standby"))
 

@@ -263,7 +263,7 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
     """Read the components of ``source``, and issue the credentials of the new hosts."""
     settings, now = session.cluster.settings, session.clock.now()
     parts = []
-    if addition.group == "etcd" or session.cluster.own_etcd:
+    if addition.group == "etcd" or session.cluster.has_stacked_etcd:
         parts.append(master.read(session.ssh, source, [master.ETCD], addition.files))
     if addition.group == "masters":
         parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, addition.files))

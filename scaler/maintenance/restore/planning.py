@@ -141,7 +141,7 @@ def _quorum_error(cluster: Cluster, found: HostSurvey) -> GuardError:
             hints.append(f"to remove the lost hosts: {down_hosts.removal_command(group, lost, len(hosts))}")
             break
     if others := [member.name for member in found.outsiders]:
-        role, names = "masters" if cluster.own_etcd else "etcd", " ".join(others)
+        role, names = "masters" if cluster.has_stacked_etcd else "etcd", " ".join(others)
         message += f"\nthe data on {host_list(others)} is that of another etcd cluster"
         hints += [
             f"to replace it with the data that is served: scaler {REMOVE_COMMANDS[role]} {names} --allow-even",
@@ -248,7 +248,7 @@ def _plan(session: Session, found: HostSurvey, restore: Restore, done: str, warn
     returned = any(found.states[name].host.address in still_fenced for name in restore.members)
     inherited = networks.inspect_workers(session).inherited_settings.inherited_variables if restore.rebuilt else {}
     # Without a lost master, the lost hosts are those of an etcd on its own hosts.
-    group: Group = "masters" if cluster.own_etcd or any(host in cluster.masters for host in lost) else "etcd"
+    group: Group = "masters" if cluster.has_stacked_etcd or any(host in cluster.masters for host in lost) else "etcd"
     return Plan(
         change=recipe.CHANGE,
         cluster=cluster.name,

@@ -39,7 +39,7 @@ def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], prog
     masters, members = ([h for h in hosts if h.name in found.states.keys() - blank] for hosts in groups.values())
     roles = Roles(masters, members, [], [])
     for group, serving in zip(groups, (masters, members), strict=True):
-        if not serving and not (roles.rebuilt and cluster.own_etcd):
+        if not serving and not (roles.rebuilt and cluster.has_stacked_etcd):
             hosts = [h for h in groups[group] if h.name in blank] or _on_standby(cluster, named)
             host, warnings = _choose(session, group, [h for h in hosts if h not in roles.rebuilt], progress)
             roles.rebuilt.append(host)

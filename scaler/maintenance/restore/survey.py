@@ -162,7 +162,7 @@ def _without_other_roles(session: Session, unlisted: dict[str, Host], dead: Sequ
         elif name in dead:
             raise _is_not_dead(name)
         elif result.member:
-            groups = "masters and etcd" if cluster.own_etcd else "etcd"
+            groups = "masters and etcd" if cluster.has_stacked_etcd else "etcd"
             raise PreflightError(
                 f"{name} is a member of etcd, but not in the inventory's group {cluster.group_name('etcd')}",
                 hint=f"finish its join: scaler runs resume; if etcd has no quorum, list it under {groups}; {UNCHANGED}",

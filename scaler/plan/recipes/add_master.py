@@ -62,9 +62,9 @@ class _Targets(NamedTuple):
 
 
 def _runbook(
-    targets: _Targets, build: MasterBuild, rejoins: Mapping[str, Rejoin], *, own_etcd: bool, with_cni_step: bool
+    targets: _Targets, build: MasterBuild, rejoins: Mapping[str, Rejoin], *, has_stacked_etcd: bool, with_cni_step: bool
 ) -> tuple[StepSpec, ...]:
-    """Return the steps that add masters; with ``own_etcd``, each master also gets an etcd member.
+    """Return the steps that add masters; with ``has_stacked_etcd``, each master also gets an etcd member.
 
     ``targets.masters`` are all hosts to add; ``targets.not_yet_serving`` omits those that an earlier run promoted.
     """
@@ -77,14 +77,14 @@ def _runbook(
 
     # 1. Install and test the hosts, while all of them can still be rolled back.
     steps += together(targets.not_yet_serving, "etcd_steady")
-    if own_etcd and not postpones_snapshot:
+    if has_stacked_etcd and not postpones_snapshot:
         steps += together(targets.not_yet_serving, "etcd_snapshot")
     steps += _install_and_test_steps(targets)
     # A new node stays cordoned until its etcd member votes, so part 3 uncordons it.
     steps += [spec for spec in node_join_before_etcd if not spec.has("uncordons-new-node")]
 
     # 2. Join etcd. Nothing is rolled back on a host once its member is promoted from learner to voting member.
-    if own_etcd:
+    if has_stacked_etcd:
         if postpones_snapshot:
             steps += together(targets.not_yet_serving, "etcd_steady", "etcd_snapshot")
         steps += member_by_member(targets.not_yet_serving, *JOIN_ETCD)
@@ -147,7 +147,7 @@ def master_state(host: Host, cluster: Cluster, voters: Collection[str], backends
     """
     if any(host.name == master.name for master in cluster.masters):
         return MasterState.PRESENT
-    serves_with_external_etcd = host.name in backends and not cluster.own_etcd
+    serves_with_external_etcd = host.name in backends and not cluster.has_stacked_etcd
     if host.name in voters or serves_with_external_etcd:
         return MasterState.SERVING
     if host.name in backends:
@@ -199,12 +199,14 @@ def plan(  # noqa: PLR0913 - most arguments are keyword-only
     already_masters = [host.name for host in hosts if host_states[host.name] is MasterState.PRESENT]
     risks: list[str] = []
     if hosts_to_add:
-        if cluster.own_etcd:
+        if cluster.has_stacked_etcd:
             risks += quorum_warnings([host.name for host in hosts_to_add], voters, allow_even=allow_even)
         risks += _endpoint_warnings(cluster, addresses, hosts_to_add)
     targets = _find_targets(cluster, state, hosts_to_add, host_states, rejoins)
     cni_needs_step_at_join = existing.needs_join_step
-    steps = _runbook(targets, build, rejoins, own_etcd=cluster.own_etcd, with_cni_step=cni_needs_step_at_join)
+    steps = _runbook(
+        targets, build, rejoins, has_stacked_etcd=cluster.has_stacked_etcd, with_cni_step=cni_needs_step_at_join
+    )
     # In an adopted cluster, new hosts are modelled on an existing master and an existing node.
     reference_master = build.source
     reference_node = build.node_source

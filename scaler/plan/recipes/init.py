@@ -32,7 +32,7 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
     master, member = (cluster.masters[0].name,), (cluster.etcd[0].name,)
     steps = (
         *together(master, "pki_made"),
-        *together(member, *only_if(not cluster.own_etcd, "etcd_installed")),
+        *together(member, *only_if(not cluster.has_stacked_etcd, "etcd_installed")),
         *together(master, "master_installed", "balancers_updated", "api_answers", "cluster_objects"),
         *together(master, *only_if(cluster.settings.network_manifests, "network_applied")),
         *add_node.join_steps(master, with_cni_step=network),

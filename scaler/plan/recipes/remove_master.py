@@ -56,10 +56,10 @@ def leave_etcd(names: Sequence[str], removal: Removal) -> tuple[StepSpec, ...]:
 
 def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
     """Return the steps for the running masters called ``names``."""
-    own_etcd = cluster.own_etcd
-    voting = [name for name in names if own_etcd and name in removal.voting]
+    has_stacked_etcd = cluster.has_stacked_etcd
+    voting = [name for name in names if has_stacked_etcd and name in removal.voting]
     # An earlier run, or an operator, has removed their members, which are never added again.
-    former = [host.name for host in cluster.etcd if own_etcd and host.name in names and host.name not in voting]
+    former = [host.name for host in cluster.etcd if has_stacked_etcd and host.name in names and host.name not in voting]
     nodes = [name for name in names if name not in removal.identities or removal.identities[name].uid]
     endpoints = [name for name in names if any(move.master == name for move in removal.endpoint_moves)]
     return (
@@ -67,13 +67,13 @@ def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[
         *together(voting, "etcd_steady", "etcd_snapshot"),
         *together(former, "member_removed"),
         # While these masters still serve: later, a single remaining master could not be disabled for its restart.
-        *together(names, *only_if(own_etcd, "etcd_lists_rolled")),
+        *together(names, *only_if(has_stacked_etcd, "etcd_lists_rolled")),
         *together(endpoints, "endpoint_moved"),
         *together(names, *only_if(cluster.settings.vip, "vip_moved"), "balancers_without"),
         *together(nodes, "nodes_cordoned", "nodes_drained"),
         *together(names, "kubelet_stopped", "control_plane_stopped"),
         # Nothing is rolled back on a host after its member is removed.
-        *leave_etcd(names if own_etcd else (), removal),
+        *leave_etcd(names if has_stacked_etcd else (), removal),
         *together(names, "nodes_deleted", *reset_steps(removal.entries, network=removal.network)),
         *together(names, *only_if(cluster.settings.vip, "vip_let_go"), "sets_equal", "inventory_pruned"),
     )
@@ -84,10 +84,10 @@ def _runbook_for_lost(cluster: Cluster, removal: Removal) -> tuple[str, ...]:
     names = {host.name for host in removal.hosts}
     return (
         *only_if(any(move.master in names for move in removal.endpoint_moves), "endpoint_moved"),
-        *only_if(cluster.own_etcd, "etcd_steady", "etcd_snapshot"),
+        *only_if(cluster.has_stacked_etcd, "etcd_steady", "etcd_snapshot"),
         # Before the restarts: a load balancer does not count as serving while one of its backends is down.
         "balancers_without",
-        *only_if(cluster.own_etcd, "etcd_lists_rolled", "member_removed"),
+        *only_if(cluster.has_stacked_etcd, "etcd_lists_rolled", "member_removed"),
         "nodes_drained",
         "nodes_deleted",
         *reset_steps(removal.entries, network=removal.network),
@@ -98,7 +98,7 @@ def _runbook_for_lost(cluster: Cluster, removal: Removal) -> tuple[str, ...]:
 
 def plan(cluster: Cluster, removal: Removal, *, drain: Drain, allow_even: bool) -> Plan:
     """Return the plan that removes the masters; empty if all of them are removed already."""
-    risks = quorum_warnings(removal, allow_even=allow_even) if cluster.own_etcd else []
+    risks = quorum_warnings(removal, allow_even=allow_even) if cluster.has_stacked_etcd else []
     return Plan(
         change="remove-master",
         cluster=cluster.name,
@@ -163,7 +163,7 @@ def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[str]:
 def refuse_the_last(cluster: Cluster, group: str, leaving: Collection[str], *, joining: bool = False) -> None:
     """Refuse to remove the last master, the last member of etcd, or the last load balancer."""
     what = {"masters": "master", "etcd": "member of etcd"}
-    for name in (group, *(("etcd",) if group == "masters" and cluster.own_etcd else ())):
+    for name in (group, *(("etcd",) if group == "masters" and cluster.has_stacked_etcd else ())):
         members = {host.name for host in getattr(cluster, name)}
         if members and not members - set(leaving) and not joining:
             raise GuardError(

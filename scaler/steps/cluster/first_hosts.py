@@ -64,10 +64,10 @@ class InstallMaster(NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Issue the credentials and run the playbook."""
         # With external etcd, the first member is already running on its own host.
-        urls = [] if context.own_etcd else [client_url(member) for member in context.cluster.etcd]
+        urls = [] if context.has_stacked_etcd else [client_url(member) for member in context.cluster.etcd]
         lists = {host.name: urls for host in hosts}
         failures = install_hosts(context, hosts, None, etcd_servers=lists, group="masters", first=True)
-        return failures or _end_bootstrap(context, hosts if context.own_etcd else ())
+        return failures or _end_bootstrap(context, hosts if context.has_stacked_etcd else ())
 
 
 INSTALL_MASTER = InstallMaster()

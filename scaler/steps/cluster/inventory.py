@@ -50,8 +50,7 @@ class WriteInventory(NoUndo):
 def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
     """Return the groups that the hosts of ``plan`` join; a master can also be an etcd member and a load balancer."""
     groups: set[str] = {plan.adds_to}
-    etcd_runs_on_masters = cluster.own_etcd
-    if plan.adds_to == "masters" and etcd_runs_on_masters:
+    if plan.adds_to == "masters" and cluster.has_stacked_etcd:
         groups.add("etcd")
     # plan.batches returns one item for each step that has the given tag.
     has_step_that_adds_balancer = bool(plan.batches("adds-balancer"))
@@ -145,7 +144,7 @@ def _kept_and_deleted(plan: Plan, cluster: Cluster, hosts: Sequence[Host]) -> tu
 def _groups_to_leave(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
     """Return the groups that the hosts of ``plan`` leave."""
     if plan.removes_from == "masters":
-        if cluster.own_etcd:
+        if cluster.has_stacked_etcd:
             return ("masters", "etcd", "workers", "loadbalancers")
         return ("masters", "workers", "loadbalancers")
     return (plan.removes_from or "workers",)

@@ -27,10 +27,9 @@ def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str
 
     Each key is the command-line flag that sets a certificate.
     """
-    etcd_runs_on_masters = context.own_etcd
     if etcd_only:
         components = [ETCD]
-    elif etcd_runs_on_masters:
+    elif context.has_stacked_etcd:
         components = [APISERVER, ETCD]
     else:
         components = [APISERVER]

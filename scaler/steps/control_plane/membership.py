@@ -84,8 +84,7 @@ def _new_serving_masters(context: StepContext) -> list[Host]:
 
 def _new_voting_hosts(context: StepContext, members: Iterable[Member], name_by_url: dict[str, str]) -> list[Host]:
     """Return the plan's hosts that are voting members of etcd; the inventory may not have them yet."""
-    etcd_runs_on_masters = context.cluster.own_etcd
-    hosts_can_be_members = context.plan.adds_to == "etcd" or etcd_runs_on_masters
+    hosts_can_be_members = context.plan.adds_to == "etcd" or context.cluster.has_stacked_etcd
     if not hosts_can_be_members:
         return []
     voting_urls = [member.client_urls[0] for member in members if member.client_urls and not member.learner]

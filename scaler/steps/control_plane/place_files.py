@@ -135,13 +135,12 @@ def _common_variables(
     """
     host = installation.host
     pki_directory = installation.directory
-    etcd_runs_on_masters = context.own_etcd
     variables: dict[str, Any] = {
         "node_name": host.name,
         "node_ip": host.address,
         # Each component has its own variable for its certificates; all get the same directory.
         **dict.fromkeys(_PKI_DIRECTORY_VARIABLES, pki_directory),
-        "etcd_wanted": installation.group == "etcd" or etcd_runs_on_masters,
+        "etcd_wanted": installation.group == "etcd" or context.has_stacked_etcd,
         # The claim marks the host as belonging to this cluster.
         "scaler_claim": {
             "cluster": context.cluster.name,

@@ -81,7 +81,7 @@ def _adds_etcd_members(context: StepContext) -> bool:
     if context.plan.adds_to == "etcd":
         return True
     # A new master gets a member only if etcd is stacked, that is, runs on the masters.
-    return context.own_etcd
+    return context.has_stacked_etcd
 
 
 def _must_have_all_names(context: StepContext, host: Host) -> None:

@@ -74,8 +74,7 @@ def _start(context: StepContext, hosts: Sequence[Host], balancers_to_reenable: S
     members = context.etcd.members()
     etcd_servers = {host.name: client_urls(members, first=host) for host in hosts}
     units = [APISERVER, *CONTROLLERS]
-    etcd_runs_on_masters = context.own_etcd
-    if etcd_runs_on_masters:
+    if context.has_stacked_etcd:
         units.insert(0, ETCD_UNIT)
 
     def verify(host: Host) -> None:

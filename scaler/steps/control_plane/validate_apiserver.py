@@ -57,8 +57,7 @@ class ApiserverValidated(FixedDescription):
             new_masters = hosts_except(context.plan.joining, failures)
             _must_be_reachable(context, host, new_masters)
             must_read_and_write(context, host)
-            etcd_runs_on_masters = context.own_etcd
-            if etcd_runs_on_masters:
+            if context.has_stacked_etcd:
                 # The API server was started only for this test, so the installer may stop it. A later step starts it
                 # with the host's own etcd member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)

@@ -102,7 +102,10 @@ def quorum_members(state: EtcdState, own_member_ids: Collection[int]) -> list[qu
 
 
 def addition_refusal(state: EtcdState, own_member_ids: Collection[int]) -> EtcdRefusal | None:
-    """Return why no member may be added now, or None; scaler added the members with ``own_member_ids``."""
+    """Return why no member may be added now, or None.
+
+    A learner is accepted only if scaler added it, so that its ID is among ``own_member_ids``.
+    """
     members = quorum_members(state, own_member_ids)
     # The member does not exist yet, so its name is a placeholder.
     addition = quorum.MemberChange(verb="add", name="new")

@@ -69,7 +69,7 @@ def with_credentials(
     ``warn`` is called for each CA key that stays on a host.
     """
     stopping = set(node_parts.CONTROL_PLANE) if group == "masters" else set()
-    if not cluster.own_etcd:
+    if not cluster.has_stacked_etcd:
         stopping.discard("etcd")
     foreign = [host for host in hosts if not known[host.name].receipt]
     result = dict(known)

@@ -94,7 +94,7 @@ class ResetHosts(NoUndo):
         }
         for name, found in detached.items():
             variables[name]["scaler_detach"] = found.variables
-        etcd_advice = _data_left(context) if plan.removes_from == "etcd" or context.own_etcd else ""
+        etcd_advice = _data_left(context) if plan.removes_from == "etcd" or context.has_stacked_etcd else ""
         for group in _RESET_AS[plan.removes_from or "workers"]:
             left = [host for host in existing if host.name not in failures]
             if group == "loadbalancers":

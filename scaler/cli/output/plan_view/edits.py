@@ -109,8 +109,7 @@ def _restart_reason(plan: Plan, cluster: Cluster) -> str:
     """Return why the API servers restart, as the words that follow "restart the API server" in the plan."""
     adds_or_removes_hosts = bool(plan.adds_to or plan.removes_from)
     changes_etcd_group = "etcd" in {plan.adds_to, plan.removes_from}
-    masters_run_etcd = cluster.own_etcd
-    changes_etcd_members = changes_etcd_group or (masters_run_etcd and adds_or_removes_hosts)
+    changes_etcd_members = changes_etcd_group or (cluster.has_stacked_etcd and adds_or_removes_hosts)
     if not changes_etcd_members:
         return "if its --etcd-servers is wrong"
     # There is one batch of hosts for each occurrence of the step in the plan.

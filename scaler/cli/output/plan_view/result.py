@@ -90,8 +90,7 @@ def _changed_groups(plan: Plan, cluster: Cluster) -> list[str]:
         # While no API server answers, a plan changes only the members of etcd.
         return ["etcd"]
     group = plan.removes_from or plan.adds_to
-    masters_run_etcd = cluster.own_etcd
-    if group == "masters" and masters_run_etcd:
+    if group == "masters" and cluster.has_stacked_etcd:
         return ["masters", "etcd"]
     return [group]
 

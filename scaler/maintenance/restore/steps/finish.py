@@ -139,7 +139,7 @@ def _dns_differences(context: StepContext) -> Iterator[tuple[str, str]]:
 
 def _member_differences(context: StepContext) -> Iterator[tuple[str, str]]:
     cluster, restore = context.cluster, restore_of(context)
-    group = "masters" if cluster.own_etcd else "etcd"
+    group = "masters" if cluster.has_stacked_etcd else "etcd"
     for name in restore.fenced.values():
         yield name, "it is fenced, and still has the old data and its keys: reinstall it before it is switched on"
     for host in hosts_except((*cluster.masters, *hosts_except(cluster.etcd, restore.masters)), restore.members):
