@@ -263,5 +263,7 @@ def test_the_keys_are_recognized_in_what_an_api_server_has_stored(tmp_path: Path
 def test_a_snapshot_from_before_the_rotation_of_a_key_is_refused_in_the_plan(build: Build) -> None:
     cluster = build(NEWEST).found()
     cluster.etcdctl("put", "/registry/secrets/shop/database", stdin=b"k8s:enc:aescbc:v1:key1:" + bytes(48))
-    cluster.encryption = {"m1": json.dumps(encryption("key2", b"2"))}
+    new_key = {"name": "key2", "secret": base64.b64encode(b"2" * 32).decode()}
+    rule = {"resources": ["secrets"], "providers": [{"aescbc": {"keys": [new_key]}}]}
+    cluster.encryption = {"m1": json.dumps({"resources": [rule]})}
     assert run("restore", "--snapshot", save(cluster), "--plan", code=4)["message"] == naming("m1", "key1")
