@@ -207,7 +207,7 @@ class Change:
                 plan = rounds[-1][0]
                 if (
                     outcome.failed
-                    and not plan.batches("reboots")
+                    and not plan.has_step("reboots")
                     and not next_spare.is_needed(rounds, self.report.warn)
                 ):
                     break

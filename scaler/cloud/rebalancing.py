@@ -29,7 +29,7 @@ class _Session(Protocol):
 def with_steps(session: _Session, plan: PoolPlan, pools: Iterable[Pool]) -> PoolPlan:
     """Return ``plan`` with the step before its first cordon, if the cloud may rebalance one of ``pools``."""
     rebalances = isinstance(session.cloud, Rebalancing) and any(len(pool.zones) > 1 for pool in pools)
-    return recipes.suspend_rebalancing(plan) if rebalances and plan.batches("terminates") else plan
+    return recipes.suspend_rebalancing(plan) if rebalances and plan.has_step("terminates") else plan
 
 
 def left_suspended(session: _Session) -> list[str]:

@@ -87,7 +87,7 @@ def replan_removal(session: CloudSession, plan: PoolPlan, resumed: ResumedRun) -
         max_unavailable=max(map(len, plan.batches("drains")), default=1),
         autoscaler=plan.wants.autoscaler,
         limits=plan.wants.limits,
-        give_up_missing=bool(plan.batches("withdraws-requests")),
+        give_up_missing=plan.has_step("withdraws-requests"),
     )
     known = _known_machines(session, plan, resumed)
     rest = remove_nodes.prepare(session, names, options, progress=resumed.progress, known=known)

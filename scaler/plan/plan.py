@@ -305,7 +305,7 @@ class Plan(AnyPlan):
     @property
     def result(self) -> str:
         """Return the state of the hosts afterwards, if the change names one; only some runs of a repair reboot."""
-        return "rebooted" if self.batches("reboots") else self.kind.result
+        return "rebooted" if self.has_step("reboots") else self.kind.result
 
     @property
     def is_rolling(self) -> bool:
@@ -362,7 +362,7 @@ class Plan(AnyPlan):
         address = str(self.host(name).address)
         if self.kind.effect == "maintenance":
             return (self.change, address)
-        if self.removes_from and name not in self.joins:
+        if self.is_leaving(name):
             return ("leaves", self.removes_from, address, "dead" if name in self.dead else "living")
         return ("joins", self.adds_to, address)
 
@@ -374,7 +374,7 @@ class Plan(AnyPlan):
         """Return the steps that the catalog allows on the host called ``name``; none if its group is the wrong one."""
         if not self.kind.group:
             return self.kind.steps
-        if self.removes_from and name not in self.joins:
+        if self.is_leaving(name):
             return self.kind.leave_steps if self.removes_from == self.kind.group else ()
         if self.adds_to:
             return self.kind.join_steps if self.adds_to == self.kind.group else ()
@@ -392,7 +392,7 @@ class Plan(AnyPlan):
 
     def removes(self, host: Host) -> bool:
         """Return whether this plan removes ``host``, which is one of its hosts."""
-        return bool(self.removes_from) and host.name not in self.joins
+        return self.is_leaving(host.name)
 
     def reachable(self, hosts: Iterable[Host]) -> list[Host]:
         """Return ``hosts`` without the permanently lost hosts."""

@@ -69,7 +69,7 @@ def _must_keep_vip(context: StepContext) -> None:
     """Raise GuardError if no load balancer can take over the VIP from a master that leaves."""
     plan = context.plan
     # If a step has the tag "adds-balancer", the new load balancer can take over the VIP.
-    adds_balancer = bool(plan.batches("adds-balancer"))
+    adds_balancer = plan.has_step("adds-balancer")
     if plan.removes_from != "masters" or adds_balancer:
         return
     for host in plan.reachable(plan.leaving):
@@ -84,7 +84,7 @@ def _stale_warning_or_raise(context: StepContext, balancers: str) -> str:
     """Return the warning about the stale backends of ``balancers``; raises PreflightError if the plan must wait."""
     plan = context.plan
     message = f"the backends of {balancers} differ from the masters"
-    if plan.batches("sets-backends"):
+    if plan.has_step("sets-backends"):
         return f"{message}; this run updates them"
     advice = f"update them: {member_lists.command(plan, context.cluster)}"
     if plan.kind.renews_certificates:

@@ -40,7 +40,7 @@ def notes(plan: PoolPlan, replacement: Replacement) -> Iterator[str]:
         yield f"note: nodes are added first: pool {growth.pool.name} gets a size of {listed}{why}"
     if len(rounds := [*map(len, plan.batches("checks-capacity"))]) > 1:
         yield f"note: adding, draining and removing repeat in {len(rounds)} rounds of at most {_nodes(max(rounds))}"
-    if growth and (limits := replacement.limits) and plan.batches("restores-limits"):
+    if growth and (limits := replacement.limits) and plan.has_step("restores-limits"):
         paused = "autoscaling is off meanwhile; " if limits.on else ""
         yield f"note: {paused}at the end pool {growth.pool.name} has {limits.display_name}"
 

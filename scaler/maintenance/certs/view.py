@@ -87,7 +87,7 @@ class RenewalView(ChangeView):
 
     def rollback(self) -> str:
         """Return until when the previous certificates can be restored."""
-        if self.plan.batches("replaces-expired"):
+        if self.plan.has_step("replaces-expired"):
             return "none to expired certificates; after a failure, run the same command again"
         return "not automatic, use runs rollback; none once the run has ended"
 

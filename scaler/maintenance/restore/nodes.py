@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 def with_nodes(session: Session, plan: Plan, data_nodes: Collection[str] = ()) -> Plan:
     """Return ``plan`` with its effects on the nodes; ``data_nodes`` are the names of the Nodes in the restored data."""
     plan = _with_entries(session, plan)
-    if not plan.batches("repairs-nodes"):
+    if not plan.has_step("repairs-nodes"):
         return plan
     cluster = session.cluster
     runs = history.runs(cluster.name)

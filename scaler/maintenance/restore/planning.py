@@ -92,7 +92,7 @@ def prepare(session: Session, request: RestoreRequest, *, progress: Callable[[st
         session.shared_journals = SharedJournals()
     plan = _plan(session, found, restore, done, warnings)
     plan = nodes.with_nodes(session, plan, _restored_nodes(found, snapshot))
-    return _with_balancers(session, plan) if plan.batches("fences-lost-hosts") else plan
+    return _with_balancers(session, plan) if plan.has_step("fences-lost-hosts") else plan
 
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -82,7 +82,7 @@ class RestoreView(ChangeView):
         yield halted, "stop the control plane; the API is down until it starts again"
         swapped = [name for name in plan.hosts_of("swaps-data") if name not in restore.rebuilt]
         yield swapped, f"keep etcd's old data as member{restore.suffix} in its data directory"
-        if plan.batches("fences-lost-hosts"):
+        if plan.has_step("fences-lost-hosts"):
             yield from _fence_edits(plan, restore, cluster)
         yield new_balancers(cluster, restore), "configure and start the load balancer, and take the VIP if there is one"
         yield from _node_edits(plan, cluster)
@@ -127,11 +127,11 @@ def _node_edits(plan: Plan, cluster: Cluster) -> Iterator[PlannedEdit]:
     names = plan.restored_nodes.names if plan.restored_nodes else ()
     listed = {host.name for host in (*cluster.masters, *cluster.workers)}
     members = [name for name in names if name in listed]
-    if plan.batches("repairs-nodes"):
+    if plan.has_step("repairs-nodes"):
         yield members, "if its Node is missing or does not match the host: create it, restart the kubelet, test it"
         unlisted = [name for name in names if name not in listed]
         yield unlisted, "if no kubelet runs there: delete or cordon its restored Node"
-    if plan.batches("renews-pod-addresses"):
+    if plan.has_step("renews-pod-addresses"):
         yield members, "restart the pods whose addresses the CNI's restored records lack"
-    if plan.batches("moves-restored-objects"):
+    if plan.has_step("moves-restored-objects"):
         yield members, "restart the system's pods whose restored settings have a former API endpoint"

@@ -57,7 +57,7 @@ def _advice_for_balancer(plan: Plan, cluster: Cluster, name: str, error: ScalerE
     advice = "its load balancer is left out: it keeps its backends"
     if in_group and cluster.settings.vip:
         advice += ", and may take the VIP when it returns"
-    if in_group and plan.batches("sets-peers", "serves-endpoint"):
+    if in_group and plan.has_step("sets-peers", "serves-endpoint"):
         update_command = f"scaler add-loadbalancer {name}"
     else:
         update_command = command(plan, cluster)

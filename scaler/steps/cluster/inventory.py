@@ -53,7 +53,7 @@ def _joined_groups(plan: Plan, cluster: Cluster) -> set[str]:
     if plan.adds_to == "masters" and cluster.has_stacked_etcd:
         groups.add("etcd")
     # plan.batches returns one item for each step that has the given tag.
-    has_step_that_adds_balancer = bool(plan.batches("adds-balancer"))
+    has_step_that_adds_balancer = plan.has_step("adds-balancer")
     if has_step_that_adds_balancer:
         groups.add("loadbalancers")
     return groups

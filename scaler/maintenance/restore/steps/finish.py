@@ -98,7 +98,7 @@ class FinishRestore(FixedDescription, NoUndo):
         """Compare the Nodes with the inventory, then record the end of the restore on each member."""
         restore = restore_of(context)
         differences = [*_node_differences(context), *_member_differences(context), *_dns_differences(context)]
-        if context.plan.batches("renews-pod-addresses"):
+        if context.plan.has_step("renews-pod-addresses"):
             differences += addresses.unrecorded_pods(context)
         for name, advice in differences:
             context.postpone(name, advice)
