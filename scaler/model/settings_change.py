@@ -1,0 +1,43 @@
+"""What ``scaler apply`` changes on hosts that are installed already. These values are journaled, and have no secrets."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field, JsonValue
+
+from scaler.model.base import Value
+from scaler.model.names import NodeName
+
+# The services of a host that are changed, verified and rolled back together.
+ServiceGroup = Literal["loadbalancer", "etcd", "apiserver", "controllers", "node"]
+
+
+class FileChange(Value):
+    """A file that differs from the inventory; each of ``lines`` begins with "-" or "+"."""
+
+    path: str
+    group: ServiceGroup
+    action: Literal["create", "change", "delete"]
+    lines: tuple[str, ...] = ()
+
+
+class HostChange(Value):
+    """The new settings of one host."""
+
+    files: tuple[FileChange, ...] = ()
+    # Each group that changes, or that an earlier run has not finished, with the units to restart or reload, in order.
+    restarts: dict[ServiceGroup, tuple[str, ...]] = Field(default={})
+    # The variables of the roles that the host's installation chose, like its pod CIDR.
+    own_variables: dict[str, JsonValue] = Field(default={})
+    # Why the node is drained; empty if its pods can keep running.
+    drain_reason: str = ""
+    # Files with the kubelet's state that it would refuse with the new settings, or after a rollback.
+    stale_state_files: tuple[str, ...] = ()
+
+
+class SettingsChange(Value):
+    """The new settings of all hosts that differ from the inventory."""
+
+    hosts: dict[NodeName, HostChange] = Field(default={})
+    max_unavailable: int = Field(default=1, ge=1)
