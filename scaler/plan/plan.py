@@ -16,6 +16,7 @@ from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
 from scaler.model.preparation import Preparation
 from scaler.model.rejoin import Rejoin
+from scaler.model.settings_change import SettingsChange
 from scaler.model.upgrade import Upgrade
 from scaler.model.worker_model import WorkerModel
 from scaler.plan.candidates import Candidates, Effect
@@ -288,13 +289,14 @@ class Plan(AnyPlan):
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
-    # The next seven fields each belong to one command in maintenance/. Other code reads only the properties below.
+    # The next eight fields each belong to one command in maintenance/. Other code reads only the properties below.
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     restore: Restore | None = Field(default=None, exclude_if=lambda value: value is None)
     restored_nodes: RestoredNodes | None = Field(default=None, exclude_if=lambda value: value is None)
     upgrade: Upgrade | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
+    settings_change: SettingsChange | None = Field(default=None, exclude_if=lambda value: value is None)
     # For defrag: the database of each etcd member, also of those that are skipped.
     databases: tuple[Database, ...] = Field(default=(), exclude_if=lambda databases: not databases)
     # The hosts that later runs of the same command may change.
