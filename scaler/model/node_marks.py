@@ -46,6 +46,12 @@ class Marks(Value):
         labels = {key: value for key, value in self.labels.items() if key not in keys}
         return self.model_copy(update={"labels": labels, "taints": tuple(t for t in self.taints if t.key not in keys)})
 
+    def __sub__(self, other: Marks) -> Marks:
+        """Return all but the labels and taints that ``other`` has with the same value."""
+        labels = {key: value for key, value in self.labels.items() if other.labels.get(key) != value}
+        taints = tuple(taint for taint in self.taints if taint not in other.taints)
+        return Marks(labels=labels, taints=taints, annotations=self.annotations)
+
     @property
     def keys(self) -> set[str]:
         """The keys of the labels and taints."""
@@ -59,6 +65,48 @@ class Marks(Value):
             *(f"{each.key}{'=' if each.value else ''}{each.value}:{each.effect}" for each in self.taints),
             *(f"annotation {key}" for key in self.annotations),
         ]
+
+
+class MarksChange(Value):
+    """The labels and taints that a Node loses and gets; one whose value changes is in both.
+
+    The records are the values of the annotation that lists what came from the inventory; empty for no annotation.
+    """
+
+    removed: Marks = Marks()
+    added: Marks = Marks()
+    old_record: str = ""
+    new_record: str = ""
+
+    @property
+    def is_record_only(self) -> bool:
+        """Whether the Node has the right labels and taints, and only its annotation changes."""
+        return not self.removed.keys and not self.added.keys
+
+    @property
+    def evicts_pods(self) -> bool:
+        """Whether the Node gets a taint for which Kubernetes deletes pods, regardless of disruption budgets."""
+        return any(taint.effect == "NoExecute" for taint in self.added.taints)
+
+    def lines(self) -> list[str]:
+        """Return a line for each label and taint, which begins with "-" or "+"."""
+        lines = []
+        for sign, marks in (("-", self.removed), ("+", self.added)):
+            lines += [f"{sign} label {word}" for word in Marks(labels=marks.labels).words]
+            lines += [f"{sign} taint {word}" for word in Marks(taints=marks.taints).words]
+        return lines
+
+    def applied_to(self, node: Node) -> Node:
+        """Return ``node`` with its labels and taints after the change."""
+        marks = (all_marks(node) - self.removed) | self.added
+        metadata = node.metadata.model_copy(update={"labels": marks.labels})
+        spec = node.spec.model_copy(update={"taints": marks.taints})
+        return node.model_copy(update={"metadata": metadata, "spec": spec})
+
+
+def all_marks(node: Node) -> Marks:
+    """Return the labels and taints of ``node``, whoever set them."""
+    return Marks(labels=node.metadata.labels, taints=node.spec.taints)
 
 
 def marks_of(node: Node) -> Marks:

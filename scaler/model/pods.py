@@ -59,6 +59,7 @@ class Toleration(ApiObject):
     operator: str = "Equal"
     value: str = ""
     effect: str = ""
+    seconds: int | None = Field(default=None, alias="tolerationSeconds")
 
 
 class ContainerPort(ApiObject):

@@ -117,6 +117,17 @@ def tolerates(pod: Pod, taint: Taint) -> bool:
     return taint.effect == "PreferNoSchedule" or any(_tolerates(each, taint) for each in pod.spec.tolerations)
 
 
+def is_evicted_by(pod: Pod, taint: Taint) -> bool:
+    """Return whether Kubernetes deletes ``pod``, at once or after a time, when its node gets ``taint``."""
+    if taint.effect != "NoExecute":
+        return False
+    # The first toleration that matches decides.
+    for toleration in pod.spec.tolerations:
+        if _tolerates(toleration, taint):
+            return toleration.seconds is not None
+    return True
+
+
 def _tolerates(toleration: Toleration, taint: Taint) -> bool:
     same = toleration.operator == "Exists" or toleration.value == taint.value
     return toleration.key in {"", taint.key} and toleration.effect in {"", taint.effect} and same

@@ -1,0 +1,81 @@
+"""Give a running Node the labels and taints of the inventory, or its earlier ones."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways.kube import pods, resources
+from scaler.model.node_marks import Marks, MarksChange, all_marks
+from scaler.model.state import Node, Taint
+from scaler.plan.drain.scheduling import is_evicted_by
+from scaler.plan.pool_marks import ANNOTATION
+
+if TYPE_CHECKING:
+    from scaler.gateways.kube import JsonObject
+    from scaler.steps.base import StepContext
+
+
+def update(context: StepContext, name: str, change: MarksChange) -> None:
+    """Make ``change`` on the Node ``name`` in one write, which can be repeated."""
+
+    def attempt() -> None:
+        body = context.kube.find(resources.NODES, name)
+        if body is None:
+            raise StepError(f"the Node {name} was deleted during the run", hint="run the same command again")
+        context.kube.patch(resources.NODES, name, patch_for(body, change))
+
+    context.kube.retry_on_conflict(attempt)
+
+
+def revert(context: StepContext, name: str, change: MarksChange) -> None:
+    """Undo ``change`` on the Node ``name``; values that others have set since then stay."""
+    context.kube.retry_on_conflict(partial(_revert_once, context, name, change))
+
+
+def _revert_once(context: StepContext, name: str, change: MarksChange) -> None:
+    body = context.kube.find(resources.NODES, name)
+    if body is None:
+        return
+    staying = all_marks(Node.model_validate(body)) - change.added
+    returning = (change.removed | staying) - staying
+    evicting = _evicting_taints(context, name, returning)
+    reverse = MarksChange(removed=change.added, added=returning - evicting, new_record=change.old_record)
+    context.kube.patch(resources.NODES, name, patch_for(body, reverse))
+    for taint in evicting.words:
+        context.warn(
+            f"{name} does not get the taint {taint} back, since that would evict pods; "
+            f"to set it anyway: scaler kubectl -- taint node {name} {taint}"
+        )
+
+
+def _evicting_taints(context: StepContext, name: str, marks: Marks) -> Marks:
+    """Return the taints of ``marks`` that would evict a pod that runs on the Node ``name`` now."""
+    if not marks.taints:
+        return Marks()
+    running = [pod for pod in pods.on_node(context.kube, name) if not pod.finished and not pod.mirror]
+    evicting = Marks()
+    for taint in marks.taints:
+        if any(is_evicted_by(pod, taint) for pod in running):
+            evicting |= Marks(taints=(taint,))
+    return evicting
+
+
+def patch_for(body: JsonObject, change: MarksChange) -> JsonObject:
+    """Return the patch that makes ``change`` on the Node ``body``.
+
+    A patch replaces the whole list of taints, so it names the Node's version, and fails if another writer came first.
+    """
+    before = Node.model_validate(body)
+    after = change.applied_to(before)
+    labels = {key: after.metadata.labels.get(key) for key in (*change.removed.labels, *change.added.labels)}
+    # A taint that stays keeps its other fields, like timeAdded.
+    present = {Taint.model_validate(taint): taint for taint in body.get("spec", {}).get("taints") or ()}
+    taints = [present.get(taint) or taint.model_dump(exclude_defaults=True) for taint in after.spec.taints]
+    metadata = {
+        "resourceVersion": body["metadata"]["resourceVersion"],
+        "labels": labels,
+        "annotations": {ANNOTATION: change.new_record or None},
+    }
+    return {"metadata": metadata, "spec": {"taints": taints}}
