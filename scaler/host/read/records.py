@@ -1,4 +1,4 @@
-"""Read scaler's records on a host: the receipts of bundles, what scaler wrote last, and an upgrade's kept files."""
+"""Read scaler's records on a host: the receipts of bundles, what scaler wrote last, and files kept for a rollback."""
 
 import contextlib
 import glob
@@ -7,10 +7,16 @@ import json
 import os
 from typing import Dict, List
 
-from scaler.host.common import CONTROL_PLANE, Json, digest, read_bytes
+from scaler.host.common import CONTROL_PLANE, RECORDS, Json, digest, read_bytes
 
 # Files are renamed into place after their receipt was written, at most this much later.
 _RENAME_SECONDS = 10.0
+# The bundles that may have installed a component or a group of services; all others are in the worker's bundle.
+_BUNDLES = {
+    **dict.fromkeys((*CONTROL_PLANE, "apiserver", "controllers"), ("master",)),
+    "etcd": ("etcd", "master"),
+    "loadbalancer": ("loadbalancer",),
+}
 
 
 def load(path: str) -> Json:
@@ -73,17 +79,21 @@ def kept_name(path: str) -> str:
 
 def receipt_of(component: str, records: str) -> str:
     """Return the receipt that scaler wrote when it installed ``component``; empty if there is none."""
-    bundles = ["master" if component in CONTROL_PLANE else "worker"]
-    if component == "etcd":
-        bundles.insert(0, "etcd")
+    bundles = _BUNDLES.get(component, ("worker",))
     paths = [os.path.join(records, bundle + ".json") for bundle in bundles]
     return next(filter(os.path.exists, paths), "")
 
 
-def directory_of(component: str, records: str) -> str:
-    """Return the directory in which an upgrade keeps the previous files of ``component``."""
+def directory_of(component: str, records: str, change: str = "upgrade") -> str:
+    """Return the directory in which ``change`` keeps the previous files of ``component``."""
     receipt = os.path.basename(receipt_of(component, records))
-    return os.path.join(records, os.path.splitext(receipt)[0] + ".kept", "upgrade-" + component)
+    return os.path.join(records, os.path.splitext(receipt)[0] + ".kept", change + "-" + component)
+
+
+def unfinished_settings(records: str = RECORDS) -> Dict[str, List[str]]:
+    """Return the groups of services whose new settings are not verified yet, each with the units to restart."""
+    paths = sorted(glob.glob(os.path.join(glob.escape(records), "*.kept", "apply-*", "record")))
+    return {record["group"]: record["units"] for record in map(load, paths) if record}
 
 
 def copy_of(path: str, directory: str) -> str:
