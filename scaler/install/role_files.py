@@ -28,7 +28,7 @@ BundleName = Literal["worker", "master", "etcd", "loadbalancer"]
 
 # Stands for the private directory in which a join has the credentials that it has issued for a host.
 _ISSUED = "/issued-by-scaler/"
-_CREDENTIAL_VARIABLES = (
+CREDENTIAL_VARIABLES = (
     "ca_certificate",
     "kubelet_bootstrap_kubeconfig",
     "kube_proxy_kubeconfig",
@@ -149,7 +149,7 @@ def _given_variables(cluster: Cluster, host: Host) -> dict[str, Any]:
         "keepalived_peers": [peer.address for peer in cluster.loadbalancers if peer.name != host.name],
         **settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"}),
         **cluster.variables_of(host),
-        **dict.fromkeys(_CREDENTIAL_VARIABLES, _ISSUED),
+        **dict.fromkeys(CREDENTIAL_VARIABLES, _ISSUED),
         "inventory_hostname": host.name,
         "ansible_host": host.connection.address,
         "node_name": host.name,
