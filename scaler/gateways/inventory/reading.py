@@ -117,10 +117,14 @@ def read(place: Path) -> Cluster:
     return found.cluster
 
 
-def inspect(place: Path) -> Inspected:
-    """Read as much as possible of the inventory ``place``; raises InputError if not even its hosts can be read."""
+def inspect(place: Path, directory: Path | None = None) -> Inspected:
+    """Read as much as possible of the inventory ``place``; raises InputError if not even its hosts can be read.
+
+    If ``place`` is a copy, ``directory`` is that of the original: relative paths start there.
+    """
     path = inventory_of(place)
-    directory = path if path.is_dir() else path.parent
+    if directory is None:
+        directory = path if path.is_dir() else path.parent
     try:
         found = _inspect(path, directory)
         others = [f"{other} is ignored: scaler reads only {path.name}" for other in passed_over(place)]
