@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.model.node_marks import Marks
 from scaler.model.pods import HOSTNAME
 from scaler.model.state import Condition, Meta, Node, NodeSpec, NodeStatus
+from scaler.plan.pool_marks import as_marks
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.node_marks import Marks
     from scaler.model.pods import Pod
     from scaler.model.state import ClusterState, Taint
 
@@ -21,8 +22,7 @@ _UNLIMITED = "1Ei"
 
 def inventory_marks(cluster: Cluster, host: Host) -> Marks:
     """Return the labels and taints of the host's pool and failure domain."""
-    given = cluster.carried_by(host)
-    return Marks.model_validate({"labels": given.labels, "taints": [taint.model_dump() for taint in given.taints]})
+    return as_marks(cluster.carried_by(host))
 
 
 def suspect_taints(cluster: Cluster, state: ClusterState, old: Host, pods: Sequence[Pod], marks: Marks) -> list[Taint]:

@@ -13,7 +13,7 @@ from pydantic import Field, ValidationError
 from scaler.model.machine_pools import POOL_LABEL, labels_and_taints
 from scaler.model.node_marks import Marks, MarksChange, all_marks, marks_of
 from scaler.model.state import ApiObject, Taint
-from scaler.model.summaries import host_list
+from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -21,17 +21,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.machine_pools import Carried
     from scaler.model.state import ClusterState, Node
-
-__all__ = [
-    "ANNOTATION",
-    "MarksChange",
-    "as_marks",
-    "change_of",
-    "changes",
-    "origin_warnings",
-    "with_record",
-    "without_outdated",
-]
 
 ANNOTATION = "scaler.dev/from-inventory"
 # A pool may give these to a new Node, but then they belong to the kubelet, or to the controller that removes them.
@@ -109,7 +98,7 @@ def origin_warnings(cluster: Cluster, state: ClusterState, names: Iterable[str])
         if words := Marks(labels=kept.labels, taints=kept.taints).words:
             names_by_text.setdefault(", ".join(words), []).append(name)
     return [
-        f"{host_list(nodes)}: not removed, since no record shows that the inventory set it: {text}"
+        f"{shown(host_list(nodes))}: not removed, since no record shows that the inventory set it: {text}"
         for text, nodes in names_by_text.items()
     ]
 

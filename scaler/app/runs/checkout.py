@@ -6,8 +6,10 @@ import shlex
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app.runs.inventory_history import InventoryHistory
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError
 from scaler.gateways import kube
+from scaler.gateways.local.git import FileHistory
 from scaler.model.endpoints import join_host_port
 from scaler.model.summaries import host_list
 from scaler.plan.catalog.changes import ADD_COMMANDS, REMOVE_COMMANDS
@@ -47,7 +49,8 @@ def must_be_current(session: Session, plan: AnyPlan) -> None:
     new_endpoint = plan.new_endpoint if isinstance(plan, Plan) else ""
     if error := _outdated_endpoint_error(session, planned=new_endpoint):
         raise error
-    missing_host_changes = missing_changes(session)
+    unseen, edited = _split_missing_changes(session)
+    missing_host_changes = unseen | edited
     if not missing_host_changes or _repairs_inventory(plan, set(missing_host_changes)):
         return
     # The first check excused an outdated endpoint that the plan corrects. Without ``planned``, it reports that case.
@@ -55,7 +58,67 @@ def must_be_current(session: Session, plan: AnyPlan) -> None:
     if plan_corrects_endpoint:
         # A later command can correct the hosts.
         return
-    raise _hosts_error(session.cluster, missing_host_changes)
+    raise _hosts_error(session.cluster, unseen) if unseen else _edits_error(session.cluster, edited)
+
+
+def must_have_seen_changes(session: Session) -> list[str]:
+    """Raise OutdatedInventoryError unless this inventory has the changes of all runs, or had them before an edit.
+
+    Returns a warning if it may lack the settings that were applied last.
+    """
+    if error := _outdated_endpoint_error(session):
+        raise error
+    unseen, _ = _split_missing_changes(session)
+    if not unseen:
+        return _check_applied_commit(session)
+    cluster = session.cluster
+    error = _hosts_error(cluster, unseen)
+    if FileHistory(cluster.hosts_file).is_shallow():
+        error.hint += "; this clone may lack the commit with the change: git fetch --unshallow"
+    if command := _reversing_command(cluster, unseen):
+        error.hint += f"; if you mean to undo the change: {command}"
+    raise error
+
+
+def _split_missing_changes(session: Session) -> tuple[dict[str, RecordedChange], dict[str, RecordedChange]]:
+    """Return the missing changes that this inventory may never have had, and those that an edit has reversed.
+
+    A worker that an edit has deleted is in neither: it is now a Node that the inventory does not know.
+    """
+    history = InventoryHistory(session.cluster, _shared_journals(session))
+    hosts = session.cluster.hosts()
+    unseen = {}
+    edited = {}
+    for name, record in missing_changes(session).items():
+        if not history.had(record.run, record.change, name):
+            unseen[name] = record
+        elif name in hosts or record.change.group != "workers":
+            edited[name] = record
+    return unseen, edited
+
+
+def _check_applied_commit(session: Session) -> list[str]:
+    """Raise OutdatedInventoryError if the checkout is older than the commit whose settings were applied last.
+
+    A newer checkout without that commit gets only a warning, since a rebase or a squash replaces commits.
+    """
+    applied = [journal for journal in _shared_journals(session) if journal.summary.applied_settings]
+    origin = applied[-1].summary.origin if applied else None
+    if origin is None or origin.committed_at is None:
+        return []
+    history = FileHistory(session.cluster.hosts_file)
+    head = history.head()
+    if head is None or history.contains(origin.commit):
+        return []
+    cause = f"run {applied[-1].run} applied the settings of commit {origin.commit[:12]}, which this checkout lacks"
+    if head.committed <= origin.committed_at:
+        raise OutdatedInventoryError(
+            f"{session.cluster.directory} is out of date: {cause}",
+            hint="git pull; to return to the older settings: git commit --allow-empty -m 'Return to these settings'",
+        )
+    if history.is_shallow():
+        return []
+    return [f"{cause}; unless that commit was rebased or squashed, run git pull first"]
 
 
 def _repairs_inventory(plan: AnyPlan, outdated: set[str]) -> bool:
@@ -71,8 +134,11 @@ def _repairs_inventory(plan: AnyPlan, outdated: set[str]) -> bool:
 
 
 @contextmanager
-def explaining_refusals(session: Session) -> Iterator[None]:
-    """If the block refuses a change and the inventory is out of date, add that likely cause to the error."""
+def explaining_refusals(session: Session, *, applies_edits: bool = False) -> Iterator[None]:
+    """If the block refuses a change and the inventory is out of date, add that likely cause to the error.
+
+    An edit that is not applied yet is such a cause too, except for the command that ``applies_edits``.
+    """
     try:
         yield
     except OutdatedInventoryError:
@@ -80,18 +146,20 @@ def explaining_refusals(session: Session) -> Iterator[None]:
     except (InputError, PreflightError, GuardError) as refusal:
         # A failed search for the cause must not hide the refusal.
         with suppress(ScalerError):
-            if cause := _find_outdated(session):
+            if cause := _find_outdated(session, applies_edits=applies_edits):
                 refusal.message = f"{cause.message}\n{refusal.message}"
                 refusal.hint = f"{cause.hint}; otherwise: {refusal.hint}" if refusal.hint else cause.hint
         raise
 
 
-def _find_outdated(session: Session) -> OutdatedInventoryError | None:
+def _find_outdated(session: Session, *, applies_edits: bool) -> OutdatedInventoryError | None:
     """Return the error for an outdated endpoint, or else for outdated hosts; None if the inventory is current."""
-    missing = missing_changes(session)
+    unseen, edited = _split_missing_changes(session)
     if error := _outdated_endpoint_error(session):
         return error
-    return _hosts_error(session.cluster, missing) if missing else None
+    if unseen:
+        return _hosts_error(session.cluster, unseen)
+    return _edits_error(session.cluster, edited) if edited and not applies_edits else None
 
 
 def _shared_journals(session: Session) -> list[StoredJournal]:
@@ -277,25 +345,57 @@ def _serving_masters(session: Session, names: Collection[str]) -> set[str]:
 
 def _hosts_error(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> OutdatedInventoryError:
     """Return the error that lists the ``missing`` changes, and says how to repeat the first one."""
-    hosts_by_record: dict[RecordedChange, list[str]] = {}
-    for name, record in missing.items():
-        hosts_by_record.setdefault(record, []).append(name)
-    lines = [f"{cluster.hosts_file} is out of date:"]
-    for record, names in hosts_by_record.items():
+    lines = [f"{cluster.hosts_file} is out of date:", *_describe_changes(cluster, missing)]
+    advice = _repair_advice(cluster, missing)
+    return OutdatedInventoryError("\n".join(lines), hint=f"git pull; if the change was never pushed, {advice}")
+
+
+def _edits_error(cluster: Cluster, edited: Mapping[str, RecordedChange]) -> OutdatedInventoryError:
+    """Return the error that lists the changes that were ``edited`` away, and says how to apply the edit."""
+    lines = [f"{cluster.hosts_file} has an edit that is not applied yet. It reverses:"]
+    lines += _describe_changes(cluster, edited)
+    removes_hosts = any(record.change.joins for record in edited.values())
+    command = "scaler apply --prune" if removes_hosts else "scaler apply"
+    if deleted := sorted(edited.keys() - cluster.hosts().keys()):
+        command = f"put {host_list(deleted)} under '{cluster.group_name('standby')}', then run: {command}"
+    advice = _repair_advice(cluster, edited)
+    return OutdatedInventoryError("\n".join(lines), hint=f"{command}; to keep the run's change, {advice}")
+
+
+def _describe_changes(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> list[str]:
+    """Return a line for each of the ``missing`` changes."""
+    lines = []
+    for record, names in _hosts_by_record(missing).items():
         group = cluster.group_name(record.change.group)
         if record.change.joins:
             lines.append(f"run {record.run} added {host_list(names)} to '{group}'")
         else:
             lines.append(f"run {record.run} removed {host_list(names)} from '{group}'")
-    first = next(iter(hosts_by_record))
-    advice = _repair_advice(cluster, first.change, hosts_by_record[first])
-    return OutdatedInventoryError("\n".join(lines), hint=f"git pull; if the change was never pushed, {advice}")
+    return lines
 
 
-def _repair_advice(cluster: Cluster, change: InventoryChange, names: list[str]) -> str:
-    """Return how the operator gets ``change`` of the hosts ``names`` into this inventory."""
+def _hosts_by_record(missing: Mapping[str, RecordedChange]) -> dict[RecordedChange, list[str]]:
+    hosts_by_record: dict[RecordedChange, list[str]] = {}
+    for name, record in missing.items():
+        hosts_by_record.setdefault(record, []).append(name)
+    return hosts_by_record
+
+
+def _repair_advice(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> str:
+    """Return how the operator gets the first of the ``missing`` changes into this inventory."""
+    record, names = next(iter(_hosts_by_record(missing).items()))
+    change = record.change
     if not set(names).issubset(cluster.hosts()):
         return f"put {host_list(names)} under '{cluster.group_name(change.group)}' by hand"
     commands = ADD_COMMANDS if change.joins else REMOVE_COMMANDS
     dead = " --dead" if change.dead else ""
     return f"repeat it here: scaler {commands[change.group]} {shlex.join(names)}{dead}"
+
+
+def _reversing_command(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> str:
+    """Return the command that reverses the first of the ``missing`` changes; empty if its hosts are unknown."""
+    record, names = next(iter(_hosts_by_record(missing).items()))
+    if not set(names).issubset(cluster.hosts()):
+        return ""
+    commands = REMOVE_COMMANDS if record.change.joins else ADD_COMMANDS
+    return f"scaler {commands[record.change.group]} {shlex.join(names)}"

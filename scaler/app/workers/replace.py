@@ -16,7 +16,7 @@ from scaler.gateways.kube import pods
 from scaler.model import node_marks, versions
 from scaler.model.node_marks import Marks
 from scaler.model.summaries import as_lines, host_list
-from scaler.plan import inheritance
+from scaler.plan import inheritance, pool_marks
 from scaler.plan.drain.obstacles import Cause, Obstacle, refuse
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import replace_node
@@ -111,8 +111,10 @@ def _with_untested_warning(session: Session, plan: Plan, name: str) -> Plan:
 def _with_marks(session: Session, state: ClusterState, plan: Plan, request: WorkerReplacement) -> Plan:
     """Return ``plan`` with the labels and taints that the new node inherits, and has kept on standby."""
     cluster, old, new = session.cluster, plan.leaving[0], plan.joining[0]
-    node, given = state.node(old.name), inheritance.inventory_marks(cluster, new).keys
-    marks = plan.marks.get(new.name, Marks()) | (node_marks.shared([node]) if node else Marks())
+    given = inheritance.inventory_marks(cluster, new).keys
+    marks = plan.marks.get(new.name, Marks())
+    if node := state.node(old.name):
+        marks |= node_marks.shared([pool_marks.without_outdated(cluster, old, node)])
     unused = sorted(set(request.no_inherit) - (marks.keys - given))
     warnings = [
         f"--no-inherit {key} has no effect: {new.name} inherits no label or taint with this key" for key in unused
@@ -138,7 +140,8 @@ def _with_forecast(session: Session, state: ClusterState, plan: Plan, old: Node,
     """Return ``plan`` with the pods that the new node does not accept either; may raise PreflightError."""
     host, drain = plan.joining[0], request.drain
     marks = plan.marks.get(host.name, Marks()) | inheritance.inventory_marks(session.cluster, host)
-    new = inheritance.expected_node(host.name, old, marks, request.no_inherit)
+    like = pool_marks.without_outdated(session.cluster, plan.leaving[0], old)
+    new = inheritance.expected_node(host.name, like, marks, request.no_inherit)
     after = state.model_copy(update={"nodes": (new, *(node for node in state.nodes if node.name != new.name))})
     allowing = drain.model_copy(update={"allow_pending": True})
     pending = {p.key: p for p in check_drain(session, after, [old.name], allowing, dead=request.dead).pods if p.pending}

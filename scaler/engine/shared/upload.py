@@ -15,13 +15,15 @@ from scaler.engine.shared import index
 from scaler.engine.shared.content import Filter
 from scaler.engine.shared.download import KEPT_JOURNAL_COUNT
 from scaler.engine.shared.index import IndexEntry
+from scaler.engine.shared.origin import read_origin
 from scaler.errors import ScalerError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import ForbiddenError, InvalidError, journals
-from scaler.gateways.kube.journals import InventoryChange, JournalSummary, StoredJournal
+from scaler.gateways.kube.journals import InventoryChange, InventoryOrigin, JournalSummary, StoredJournal
 from scaler.gateways.timeouts import scaled
 from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.endpoint_change import EndpointChange, summarize_move
+from scaler.steps.base import StepContext
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -55,6 +57,7 @@ class _RedactedJournal:
         # ``events`` are the originals; ``content`` has one redacted line of JSON for each of them.
         self.events: list[Event] = []
         self.content = bytearray()
+        self.origin: InventoryOrigin | None = None
 
     def update(self, events: Sequence[Event]) -> None:
         """Append the new events; ``events`` is the whole journal so far."""
@@ -79,9 +82,18 @@ class _RedactedJournal:
             inventory=other_host_changes,
             balancers=balancer_changes,
             endpoint=self._finished_endpoint_move(),
+            origin=self.origin,
+            applied_settings=self._has_applied_settings(),
         )
         journal = StoredJournal(self.events[0].run, version, needed, summary)
         return journals.write(kube, journal, bytes(self.content))
+
+    def _has_applied_settings(self) -> bool:
+        """Return whether the run has given running hosts the inventory's settings, without a failure."""
+        plan = self.events[0].data
+        last_event = self.events[-1]
+        has_succeeded = last_event.kind == "run-ended" and last_event.data.get("status") == "done"
+        return has_succeeded and bool(plan.get("settings_change")) and not plan.get("rolls_back")
 
     def _hosts_that_completed(self, tag: Tag) -> list[str]:
         """Return the names of the hosts on which a step with ``tag`` is done."""
@@ -147,6 +159,11 @@ class Uploader:
         self._clock = context.clock
         self._cluster_journals = dict(initial_download.stored) if initial_download else {}
         self._redacted_journal = _RedactedJournal()
+        self._first_hosts_digest = ""
+        # A managed cluster has no inventory of hosts.
+        if isinstance(context, StepContext):
+            self._redacted_journal.origin = read_origin(context.cluster)
+            self._first_hosts_digest = context.cluster.hosts_digest
         # The journal is stored in a Secret, which has no version until the first upload.
         self._secret_resource_version = ""
         # The time by which all machines sort this run among the others; ``_start`` sets the final value.
@@ -224,6 +241,7 @@ class Uploader:
         if not self._cluster_exists or was_refused_earlier:
             return False
         self._redacted_journal.update(self._journal.recorded)
+        self._update_origin()
 
         def write() -> StoredJournal:
             return self._redacted_journal.write(
@@ -240,6 +258,13 @@ class Uploader:
             self._cluster_journals[stored.run] = stored
         self._last_attempt_at = self._clock.monotonic()
         return self._upload_error is None
+
+    def _update_origin(self) -> None:
+        """Record that the inventory differs from its commit, once the run has written the hosts file."""
+        origin = self._redacted_journal.origin
+        context = self._context
+        if origin and isinstance(context, StepContext) and context.cluster.hosts_digest != self._first_hosts_digest:
+            self._redacted_journal.origin = origin.model_copy(update={"is_as_committed": False})
 
     def _start(self, start_event: Event) -> None:
         """Choose the run's sort time, upload its journal and missing earlier ones, and add it to the local index."""
@@ -291,6 +316,9 @@ class Uploader:
             return
         redacted_journal = _RedactedJournal()
         redacted_journal.update(run.events)
+        if stored and stored.summary.origin:
+            # The run may have written the hosts file after its last upload.
+            redacted_journal.origin = stored.summary.origin.model_copy(update={"is_as_committed": False})
         version = stored.version if stored else ""
         self._cluster_journals[run.name] = redacted_journal.write(self._kube, run.sort_time, version, needed=True)
 

@@ -48,6 +48,18 @@ class InventoryChange(Value):
     hosts: tuple[NodeName, ...]
 
 
+class InventoryOrigin(Value):
+    """The copy of the inventory that a run used: a digest of its path, and the commit that was checked out."""
+
+    model_config = ConfigDict(extra="ignore")
+
+    path_digest: str
+    commit: str = Field(default="", pattern=r"^([0-9a-f]{40,64})?$")
+    committed_at: Moment | None = None
+    # The repository had no uncommitted changes, and the run has not written the hosts file.
+    is_as_committed: bool = False
+
+
 class JournalSummary(Value):
     """What is known of a journal without reading it; ``order`` is its start, or later if its clock was behind."""
 
@@ -60,6 +72,8 @@ class JournalSummary(Value):
     # Older releases reject a summary with the group loadbalancers in ``inventory``.
     balancers: tuple[InventoryChange, ...] = ()
     endpoint: EndpointChange | None = None
+    origin: InventoryOrigin | None = None
+    applied_settings: bool = False
 
 
 class StoredJournal(NamedTuple):

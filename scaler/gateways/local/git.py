@@ -1,12 +1,13 @@
-"""Commit single files with git, and leave all other changes of the work tree and the index as they are."""
+"""Read the history of single files with git, and commit them; all other changes stay as they are."""
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError
-from scaler.gateways.local.process import NotStartedError, run
+from scaler.gateways.local.process import NotStartedError, ProcessError, run
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
 
 # Hooks and a signing key may take their time.
 _SECONDS = 120
+_READ_SECONDS = 10
 _UNFINISHED = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "rebase-merge", "rebase-apply")
 
 
@@ -62,3 +64,88 @@ class WorkTree:
         end = argv.index("--") + 1 if "--" in argv else len(argv)
         words = (*argv[:end], *(f":(literal){path}" for path in argv[end:]))
         return run(["git", *words], cwd=self.root, check=check, stdin=stdin, timeout=_SECONDS)
+
+
+class GitCommit(NamedTuple):
+    """A commit; a rebase changes the time at which it was ``committed``, but not when it was ``authored``."""
+
+    id: str
+    authored: datetime
+    committed: datetime
+
+
+class FileHistory:
+    """The history of ``file``. Without git or a repository, it is empty; no method raises an error."""
+
+    def __init__(self, file: Path) -> None:
+        file = file.resolve()
+        self._directory = file if file.is_dir() else file.parent
+        self._name = "." if file.is_dir() else file.name
+        self._has_repository = any((folder / ".git").exists() for folder in (file, *file.parents))
+
+    def head(self) -> GitCommit | None:
+        """Return the commit that is checked out."""
+        return next(iter(self._log("-1")), None)
+
+    def contains(self, commit: str) -> bool:
+        """Return whether ``commit`` is checked out, or is an ancestor of the one that is."""
+        return self._read("merge-base", "--is-ancestor", commit, "HEAD") is not None
+
+    def is_shallow(self) -> bool:
+        """Return whether the clone lacks older commits."""
+        return self._read("rev-parse", "--is-shallow-repository") == "true\n"
+
+    def is_clean(self) -> bool:
+        """Return whether all tracked files of the repository are committed."""
+        return self._read("status", "--porcelain", "--untracked-files=no") == ""
+
+    def may_be_tracked(self) -> bool:
+        """Return whether git tracks the file, or cannot read the repository around it."""
+        return self._has_repository and self._read("ls-files", "--", self._name) != ""
+
+    def differs_from(self, commit: str) -> bool:
+        """Return whether the file on the disk differs from its version in ``commit``."""
+        return bool(self._read("diff", "--numstat", commit, "--", self._name))
+
+    def has_only_commits_since(self, time: datetime) -> bool:
+        """Return whether the reflog shows no clone, checkout, pull, reset or stash since ``time``."""
+        reflog = self._read("reflog", "--no-show-signature", "--date=unix", "--format=%gd %gs") or ""
+        for line in reflog.splitlines():
+            selector, _, action = line.partition(" ")
+            seconds = int(selector.partition("{")[2].removesuffix("}"))
+            if seconds > time.timestamp() and not action.startswith("commit"):
+                return False
+        return bool(reflog)
+
+    def last_change_before(self, time: datetime) -> GitCommit | None:
+        """Return the commit whose version of the file the branch had at ``time``."""
+        until = f"--min-age={int(time.timestamp())}"
+        return next(iter(self._log("-1", "--first-parent", until, "--", self._name)), None)
+
+    def changes_since(self, time: datetime) -> list[GitCommit]:
+        """Return the commits that have changed the file since ``time``, oldest first, also on merged branches."""
+        since = f"--max-age={int(time.timestamp())}"
+        return self._log("--full-history", "--reverse", since, "--", self._name)
+
+    def text_at(self, revision: str) -> str:
+        """Return the file as it is in ``revision``; empty if it does not exist there."""
+        return self._read("cat-file", "blob", f"{revision}:./{self._name}") or ""
+
+    def _log(self, *argv: str) -> list[GitCommit]:
+        output = self._read("log", "--no-show-signature", "--format=%H %at %ct", *argv) or ""
+        commits = []
+        for line in output.splitlines():
+            name, *seconds = line.split()
+            times = [datetime.fromtimestamp(int(number), UTC) for number in seconds]
+            commits.append(GitCommit(name, *times))
+        return commits
+
+    def _read(self, *argv: str) -> str | None:
+        """Return the output of git; None if it fails."""
+        if not self._has_repository:
+            return None
+        command = ["git", "--no-optional-locks", "--literal-pathspecs", *argv]
+        try:
+            return run(command, cwd=self._directory, timeout=_READ_SECONDS).out
+        except ProcessError:
+            return None

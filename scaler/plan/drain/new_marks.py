@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
-from scaler.model.summaries import host_list
+from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.drain.scheduling import PodRules, is_evicted_by
 
 if TYPE_CHECKING:
@@ -68,5 +68,8 @@ def _as_schedulable(node: Node) -> Node:
 
 def _about(pods: list[Pod], text: str) -> str:
     """Return ``text`` between the nodes and the names of ``pods``."""
-    nodes = dict.fromkeys(pod.spec.node for pod in pods)
-    return f"{host_list(nodes)}: {text}: {host_list(pod.key for pod in pods)}"
+    nodes = shown(host_list(pod.spec.node for pod in pods))
+    names = ", ".join(pod.key for pod in pods[:FEW])
+    if len(pods) > FEW:
+        names += f" and {len(pods) - FEW} more"
+    return f"{nodes}: {text}: {names}"

@@ -14,6 +14,7 @@ from scaler.gateways.kube import resources
 from scaler.model import node_marks
 from scaler.model.base import input_error
 from scaler.model.node_marks import Marks
+from scaler.plan import pool_marks
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -31,7 +32,7 @@ def to_keep(cluster: Cluster, state: ClusterState, hosts: Iterable[Host]) -> dic
     kept = {}
     for host in hosts:
         if node := state.node(host.name):
-            current = node_marks.marks_of(node)
+            current = node_marks.marks_of(pool_marks.without_outdated(cluster, host, node))
             given = cluster.carried_by(host)
             labels = {key: value for key, value in current.labels.items() if key not in given.labels}
             given_keys = {taint.key for taint in given.taints}

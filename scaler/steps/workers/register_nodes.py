@@ -15,16 +15,18 @@ from scaler.install import node_access
 from scaler.install.installer import node_installer
 from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.model.machine_pools import labels_and_taints
-from scaler.model.node_marks import Marks
+from scaler.model.node_marks import Marks, MarksChange, all_marks
 from scaler.model.rejoin import ABSENT, BEFORE_ANNOTATION, CORDONED, SCHEDULABLE, overlaps
 from scaler.model.state import Node
 from scaler.pki.approval import is_from
+from scaler.plan import pool_marks
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps import send_ahead
 from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.workers import startup_taint
 from scaler.steps.workers.keep_out import keep_out
+from scaler.steps.workers.pool_marks import patch_for
 from scaler.steps.workers.readiness import watched_nodes
 from scaler.verify.objects import verification_namespace
 
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Host, Settings
+    from scaler.model.machine_pools import Carried
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
@@ -201,29 +204,23 @@ def _record_state_and_cordon(context: StepContext, host: Host) -> None:
     if RUN_ANNOTATION not in node.metadata.annotations:
         # Only the first attempt records the state that a rollback restores.
         annotations[BEFORE_ANNOTATION] = CORDONED if context.plan.rejoins[host.name].stays_cordoned else SCHEDULABLE
-    metadata = {"annotations": annotations, "resourceVersion": body["metadata"]["resourceVersion"]}
-    spec: dict[str, Any] = {"unschedulable": True}
     if context.is_master(host) and not node.is_master:
-        metadata["labels"] = _labels_for_master(context, host)
-        spec["taints"] = _taints_for_master(context, host, body["spec"].get("taints") or ())
-    context.kube.patch(resources.NODES, host.name, {"metadata": metadata, "spec": spec})
+        patch = patch_for(body, _change_to_master(context, host, node))
+    else:
+        patch = {"metadata": {"annotations": {}, "resourceVersion": body["metadata"]["resourceVersion"]}, "spec": {}}
+    patch["metadata"]["annotations"] |= annotations
+    patch["spec"]["unschedulable"] = True
+    context.kube.patch(resources.NODES, host.name, patch)
 
 
-def _labels_for_master(context: StepContext, host: Host) -> dict[str, str | None]:
-    """Return the patch for the labels of a worker that becomes a master; a master is in no pool."""
-    pool_labels = labels_and_taints(context.cluster.settings.pools, host.pool, None).labels
-    # In a patch, None deletes a label.
-    deletions = dict.fromkeys(pool_labels)
-    return {**deletions, **_all_marks(context, host).labels}
-
-
-def _taints_for_master(context: StepContext, host: Host, current: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Return the ``current`` taints of a worker that becomes a master, with a master's in place of its pool's."""
-    pool_taints = labels_and_taints(context.cluster.settings.pools, host.pool, None).taints
-    master_taints = _all_marks(context, host).taints
-    replaced_keys = {taint.key for taint in pool_taints} | {taint.key for taint in master_taints}
-    kept = [taint for taint in current if taint["key"] not in replaced_keys]
-    return kept + [taint.model_dump(exclude_defaults=True) for taint in master_taints]
+def _change_to_master(context: StepContext, host: Host, node: Node) -> MarksChange:
+    """Return the change for a worker's Node that gets the labels and taints of a master; a master is in no pool."""
+    of_master = _all_marks(context, host)
+    of_pool = pool_marks.as_marks(labels_and_taints(context.cluster.settings.pools, host.pool, None))
+    change = pool_marks.change_of(context.cluster, host, node, master=True)
+    present = all_marks(node)
+    kept = present.without(of_pool.keys | of_master.keys) - change.removed
+    return MarksChange(removed=present - kept, added=of_master, new_record=change.new_record)
 
 
 def _record_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> None:
@@ -252,12 +249,13 @@ def _marks_without_role(plan: Plan, settings: Settings, host: Host) -> Marks:
     """
     from_installer = node_installer(plan).marks
     from_plan = plan.marks.get(host.name, Marks())
+    return from_installer | from_plan | pool_marks.as_marks(_carried(plan, settings, host))
+
+
+def _carried(plan: Plan, settings: Settings, host: Host) -> Carried:
+    """Return the labels and taints of the host's pool and failure domain."""
     pool = host.pool if plan.adds_to == "workers" else None
-    configured = labels_and_taints(settings.pools, pool, host.failure_domain)
-    # The inventory and the Node have different classes for a taint, so convert through dicts.
-    taints_as_dicts = [taint.model_dump() for taint in configured.taints]
-    from_inventory = Marks.model_validate({"labels": configured.labels, "taints": taints_as_dicts})
-    return from_installer | from_plan | from_inventory
+    return labels_and_taints(settings.pools, pool, host.failure_domain)
 
 
 def _all_marks(context: StepContext, host: Host) -> Marks:
@@ -283,7 +281,7 @@ def _build_node(context: StepContext, host: Host, *, tainted: bool) -> dict[str,
     planned_cidrs = _split_cidrs(comma_separated_cidrs)
     # A host that joins again may keep its old CIDRs. If both are empty, the Node is created without any.
     cidrs = _kept_cidrs(context.plan, host) or planned_cidrs
-    marks = _all_marks(context, host)
+    marks = _all_marks(context, host) | pool_marks.with_record(_carried(context.plan, context.cluster.settings, host))
     if host.name in context.plan.rejoins:
         # The host was a node before, but its Node object is missing. A rollback needs to know that earlier state.
         marks |= Marks(annotations={BEFORE_ANNOTATION: ABSENT})

@@ -12,6 +12,7 @@ from scaler.model.machine_pools import POOL_LABEL, labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.model.rejoin import BEFORE_ANNOTATION, CORDONED, SCHEDULABLE
 from scaler.model.state import MASTER_ROLES
+from scaler.plan import pool_marks
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from scaler.steps.rejoin.cordons import was_cordoned
 from scaler.steps.workers import kept_marks
@@ -39,7 +40,7 @@ def build(context: StepContext, survey: NodeSurvey, host: Host) -> JsonObject:
     else:
         stays_cordoned = was_cordoned(old)
     carried = context.cluster.carried_by(host, master=context.is_master(host))
-    marks |= Marks.model_validate({"labels": carried.labels, "taints": [t.model_dump() for t in carried.taints]})
+    marks |= pool_marks.with_record(carried)
     marks |= Marks(annotations={BEFORE_ANNOTATION: CORDONED if stays_cordoned else SCHEDULABLE})
     manifest = joining_node_manifest(context, host, marks, (), cordoned=True)
     if previous := context.kube.find(resources.NODES, host.name):
@@ -52,8 +53,10 @@ def build(context: StepContext, survey: NodeSurvey, host: Host) -> JsonObject:
 
 def _inherited_marks(context: StepContext, old: Node, host: Host) -> Marks:
     """Return the labels, taints and annotations of the restored Node, without those of a pool that it has left."""
-    annotations = {key: value for key, value in old.metadata.annotations.items() if key != LEAVING_ANNOTATION}
-    marks = Marks(labels=old.metadata.labels, taints=node_marks.marks_of(old).taints, annotations=annotations)
+    dropped = {LEAVING_ANNOTATION, pool_marks.ANNOTATION}
+    annotations = {key: value for key, value in old.metadata.annotations.items() if key not in dropped}
+    current = pool_marks.without_outdated(context.cluster, host, old, master=context.is_master(host))
+    marks = Marks(labels=current.metadata.labels, taints=node_marks.marks_of(current).taints, annotations=annotations)
     pools = context.cluster.settings.pools
     pool = old.metadata.labels.get(POOL_LABEL)
     if pool not in pools or (pool == host.pool and not context.is_master(host)):
