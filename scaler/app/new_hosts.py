@@ -1,4 +1,4 @@
-"""Turn the names or the address on the command line into the hosts that are to join a cluster."""
+"""Turn the names and addresses on the command line into the hosts that are to join a cluster."""
 
 from __future__ import annotations
 
@@ -18,19 +18,17 @@ if TYPE_CHECKING:
 _GROUP_OF_ROLE = {"master": "masters", "etcd member": "etcd", "load balancer": "loadbalancers", "worker": "workers"}
 
 
-def choose(
-    cluster: Cluster, names: Sequence[str], new: Host | None = None, *, to_be: str = "worker"
-) -> tuple[Host, ...]:
-    """Return the ``new`` host that the command line describes, or else the inventory's hosts called ``names``.
+def names_of(given: Sequence[str | Host]) -> str:
+    """Return the names of the ``given`` hosts, as the cluster's lock shows them."""
+    return " ".join(host if isinstance(host, str) else host.name for host in given)
+
+
+def choose(cluster: Cluster, given: Sequence[str | Host], *, to_be: str = "worker") -> tuple[Host, ...]:
+    """Return the ``given`` hosts: each is a name in the inventory, or a host that the command line describes.
 
     Raises InputError if a host is unknown, is given twice, or cannot get the role ``to_be``.
     """
-    if new:
-        with_login = logins.with_usual_login(cluster, new, _GROUP_OF_ROLE[to_be])
-        resolved = _resolve_address(cluster, with_login)
-        hosts = [_merge_with_inventory(cluster, resolved)]
-    else:
-        hosts = [_find_in_inventory(cluster, name, to_be) for name in names]
+    hosts = [_complete_host(cluster, host, to_be) for host in given]
     _must_be_distinct("name", [host.name for host in hosts])
     _must_be_distinct("address", [host.address for host in hosts])
     for host in hosts:
@@ -38,13 +36,22 @@ def choose(
     return tuple(hosts)
 
 
+def _complete_host(cluster: Cluster, given: str | Host, role: str) -> Host:
+    """Return a host of the command line with its login, its IP address, and its settings in the inventory."""
+    if isinstance(given, str):
+        return _find_in_inventory(cluster, given, role)
+    with_login = logins.with_usual_login(cluster, given, _GROUP_OF_ROLE[role])
+    resolved = _resolve_address(cluster, with_login)
+    return _merge_with_inventory(cluster, resolved)
+
+
 def _find_in_inventory(cluster: Cluster, name: str, role: str) -> Host:
     """Return the host called ``name``; raises InputError, with a hint that suits ``role``, if there is none."""
     if host := cluster.host_named(name):
         return host
     on_standby = host_list(spare.name for spare in cluster.standby) or "none"
-    # set-endpoint, which adds load balancers, has no option --name.
-    other_way = "add it to 'standby'" if role == "load balancer" else "give an address or DNS name with --name"
+    # set-endpoint, which adds load balancers, takes no addresses.
+    other_way = "add it to 'standby'" if role == "load balancer" else "give a new host as NAME=ADDRESS"
     raise InputError(f"{name} is not in {cluster.hosts_file}", hint=f"hosts on standby: {on_standby}; or {other_way}")
 
 
@@ -58,8 +65,8 @@ def _resolve_address(cluster: Cluster, new: Host) -> Host:
         listed_host = cluster.host_named(dns_name)
         if listed_host and listed_host.name != new.name:
             raise InputError(
-                f"--name goes with an address or DNS name, and {dns_name} is a host in {cluster.hosts_file}",
-                hint="leave --name out",
+                f"NAME= or --name goes with an address or DNS name, and {dns_name} is a host in {cluster.hosts_file}",
+                hint=f"give only {dns_name}, or the address of {new.name}",
             )
     (host,) = dns.resolve([new], cluster.settings)
     if host.unresolved:
@@ -80,12 +87,20 @@ def _merge_with_inventory(cluster: Cluster, host: Host) -> Host:
                     f"{host.name} is in {path} with address {entry.address}",
                     hint="choose another name; if the host has a new address, write that into the inventory",
                 )
-            host = host.model_copy(update={"arch": entry.arch, "listed_as": entry.listed_as, "power": entry.power})
+            host = with_settings_of(host, entry)
+        elif entry.listed_as == host.name:
+            raise InputError(f"{host.name} is the node {entry.name} in {path}", hint="choose another name")
         elif entry.address == host.address:
             raise InputError(f"address {host.address} is {entry.name}'s in {path}")
         elif entry.connection.target == host.connection.target:
             raise InputError(f"address {host.connection.address} is {entry.name}'s in {path}")
     return host
+
+
+def with_settings_of(host: Host, entry: Host) -> Host:
+    """Return ``host`` with the settings of its ``entry`` in the inventory, except for its login and its address."""
+    fields = ("listed_as", "pool", "failure_domain", "variables", "node_ip6", "arch", "power")
+    return host.model_copy(update={field: getattr(entry, field) for field in fields})
 
 
 def _must_be_distinct(label: str, values: Sequence[str]) -> None:

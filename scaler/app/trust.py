@@ -69,6 +69,8 @@ class Keys(NamedTuple):
 def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[SshTarget, ...]:
     """Return the hosts called ``names``, in the inventory or by address; without names, all of the inventory."""
     known, found = cluster.hosts(), list[SshTarget]()
+    # Of NAME=ADDRESS, as add-node takes it, only the address is needed.
+    names = [name.partition("=")[2] or name for name in names]
     for name in dict.fromkeys(names or known):
         host = known.get(name) or cluster.host_named(name) or _host_at(cluster, canonical(name), port)
         if host and port not in {None, SSH_PORT, host.connection.port}:

@@ -111,25 +111,24 @@ def add_master(
 def _add_master_hosts(
     command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, drain_flags: DrainFlags, *, allow_even: bool
 ) -> None:
-    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or one address.
+    """Add masters to a self-managed cluster; ``hosts`` are names in the inventory, or have addresses.
 
     The hosts are chosen from the inventory first; then the cluster is locked, and the plan is made and run.
     """
     from scaler.app.control_plane.add import plan_masters
-    from scaler.app.new_hosts import choose
+    from scaler.app.new_hosts import choose, names_of
 
     drain = drain_flags.to_drain()
-    new_host = host_flags.host_by_address(hosts)
-    host_names = new_host.name if new_host else " ".join(hosts)
+    given = host_flags.parse_hosts(hosts)
 
     def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return choose(cluster, hosts, new_host, to_be="master")
+        return choose(cluster, given, to_be="master")
 
     def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
         plan = plan_masters(session, chosen_hosts, allow_even=allow_even, progress=command.report.say, drain=drain)
         command.carry_out(session, plan)
 
-    lock_reason = f"add-master {host_names}"
+    lock_reason = f"add-master {names_of(given)}"
     command.change.on_chosen_hosts(command.flags.cluster, lock_reason, choose_hosts, plan_and_run)
 
 
@@ -166,7 +165,7 @@ def replace_master(
     new: Annotated[
         str,
         typer.Argument(
-            metavar="HOST", help="The new master: a name in the inventory, or an address.", autocompletion=names.hosts
+            metavar="HOST", help="The new master: a name in the inventory, or NAME=ADDRESS.", autocompletion=names.hosts
         ),
     ],
     host_flags: NewHostFlags,
@@ -188,8 +187,8 @@ def replace_master(
         drain = drain_flags.to_drain()
 
         def prepare(session: Session) -> Plan:
-            given = host_flags.host_by_address([new])
-            chosen = choose(session.cluster, [new], given, to_be="master")
+            given = host_flags.parse_hosts([new])
+            chosen = choose(session.cluster, given, to_be="master")
             return use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=command.report.say)
 
         command.change_hosts(f"replace-master {old} {new}", prepare)
@@ -207,14 +206,14 @@ def add_etcd(
     Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
     from scaler.app.control_plane import add as use_case
-    from scaler.app.new_hosts import choose
+    from scaler.app.new_hosts import choose, names_of
 
     with changing("add-etcd", flags) as command:
-        new = host_flags.host_by_address(hosts)
+        given = host_flags.parse_hosts(hosts)
         command.change.on_chosen_hosts(
             flags.cluster,
-            f"add-etcd {new.name if new else ' '.join(hosts)}",
-            lambda known: choose(known, hosts, new, to_be="etcd member"),
+            f"add-etcd {names_of(given)}",
+            lambda known: choose(known, given, to_be="etcd member"),
             lambda session, chosen: command.carry_out(
                 session, use_case.plan_members(session, chosen, allow_even=allow_even, progress=command.report.say)
             ),

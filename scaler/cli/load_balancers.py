@@ -40,12 +40,13 @@ def add_loadbalancer(
     """
     with changing("add-loadbalancer", replace(flags, prepare=prepare)) as command:
         from scaler.app.load_balancers import add, checks
+        from scaler.app.new_hosts import names_of
 
-        new = host_flags.host_by_address(hosts)
+        given = host_flags.parse_hosts(hosts)
         command.change.on_chosen_hosts(
             flags.cluster,
-            f"add-loadbalancer {new.name if new else ' '.join(hosts)}",
-            lambda known: checks.choose_hosts(known, hosts, new),
+            f"add-loadbalancer {names_of(given)}",
+            lambda known: checks.choose_hosts(known, given),
             lambda session, chosen: command.carry_out(
                 session, add.prepare(session, chosen, progress=command.report.say)
             ),

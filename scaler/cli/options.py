@@ -48,7 +48,7 @@ Hosts = Annotated[
     list[str],
     typer.Argument(
         metavar="HOST...",
-        help="Names in the inventory; or with --name, one address or DNS name.",
+        help="Names in the inventory, and NAME=ADDRESS for new hosts; or with --name, one address or DNS name.",
         autocompletion=names.hosts,
     ),
 ]
@@ -181,44 +181,60 @@ BasicDrainFlags = Annotated[DrainFlags, Without("respect_annotations", "ignore_d
 
 @dataclass(frozen=True)
 class NewHostFlags:
-    """The options that describe a host which is not in the inventory."""
+    """The options that describe hosts which are not in the inventory."""
 
     name: Annotated[str, typer.Option(help="The name of a new host, which is given by its address or DNS name.")] = ""
-    user: Annotated[str, typer.Option(help="With --name: the SSH user. Default: the inventory's, or root.")] = ""
+    user: Annotated[str, typer.Option(help="New hosts: the SSH user. Default: the inventory's, or root.")] = ""
     port: Annotated[
-        int | None, typer.Option(metavar="PORT", help="With --name: the SSH port. Default: the inventory's, or 22.")
+        int | None, typer.Option(metavar="PORT", help="New hosts: the SSH port. Default: the inventory's, or 22.")
     ] = None
-    key: Annotated[Path | None, typer.Option(help="With --name: the SSH private key. Default: the inventory's.")] = None
+    key: Annotated[Path | None, typer.Option(help="New hosts: the SSH private key. Default: the inventory's.")] = None
     node_ip: Annotated[
-        str, typer.Option(metavar="ADDRESS", help="With --name: its address in the cluster, if not the one for SSH.")
+        str, typer.Option(metavar="ADDRESS", help="One new host: its address in the cluster, if not the one for SSH.")
     ] = ""
 
-    def host_by_address(self, hosts: Sequence[str]) -> Host | None:
-        """Return the host that an address and the options describe; None if ``hosts`` are names in the inventory."""
-        from scaler.gateways.inventory.hosts import validate
-        from scaler.model.names import canonical, is_address
-
-        has_address = any(is_address(host) for host in hosts)
-        are_inventory_names = not self.name and not has_address
-        if are_inventory_names:
-            if self.node_ip:
-                raise InputError(
-                    "--node-ip goes with --name", hint="for a host of the inventory, set its node_ip there"
-                )
-            return None
-        if len(hosts) > 1:
+    def parse_hosts(self, words: Sequence[str]) -> list[str | Host]:
+        """Return a Host for each of ``words`` that has an address; the others are names in the inventory."""
+        pairs = [word for word in words if "=" in word]
+        if self.name:
+            if pairs:
+                raise InputError(f"{pairs[0]} has a name already", hint="leave --name out")
+            if len(words) > 1:
+                raise InputError("--name is for one address at a time", hint="write each new host as NAME=ADDRESS")
+            return [self._build_host(self.name, words[0], "the command line", "HOST")]
+        if self.node_ip and len(pairs) != 1:
             raise InputError(
-                "one address at a time", hint="put several hosts under 'standby' in the inventory, name them"
+                "--node-ip goes with --name, or with one NAME=ADDRESS",
+                hint="put the hosts under 'standby' in the inventory, and set their node_ip there",
             )
-        address = hosts[0]
-        if not self.name:
-            raise InputError(f"{address} is an address, the node needs a name", hint="use --name NAME")
-        connection = self._connection_to(address)
-        fields = {"name": canonical(self.name), "connection": connection, "node_ip": self.node_ip or None}
-        names_in_errors = {"address": "HOST", "node_ip": "--node-ip"}
-        source_in_errors = "the command line"
-        # Build the Host with the same checks as for a host of the inventory.
-        return validate(source_in_errors, fields, names_in_errors)
+        return [self._parse_word(word) for word in words]
+
+    def _parse_word(self, word: str) -> str | Host:
+        """Return the host of NAME=ADDRESS, or else ``word`` as a name."""
+        from scaler.model.names import is_address
+
+        if "=" not in word:
+            if is_address(word):
+                raise InputError(f"{word} is an address, the node needs a name", hint=f"write NAME={word}")
+            return word
+        name, _, address = word.partition("=")
+        if not name or not address:
+            raise InputError(f"{word}: not NAME=ADDRESS", hint="write both without spaces, like n4=192.0.2.4")
+        if is_address(name) and not is_address(address):
+            raise InputError(f"{word}: the name comes first", hint=f"write {address}={name}")
+        if "@" in address or "[" in address or address.count(":") == 1:
+            raise InputError(
+                f"{word}: an address has no user, port or brackets", hint="give the login with --user and --port"
+            )
+        return self._build_host(name, address, word, "address")
+
+    def _build_host(self, name: str, address: str, source: str, address_label: str) -> Host:
+        """Return a host that passes the checks for the inventory; errors name ``source`` and ``address_label``."""
+        from scaler.gateways.inventory.hosts import validate
+        from scaler.model.names import canonical
+
+        fields = {"name": canonical(name), "connection": self._connection_to(address), "node_ip": self.node_ip or None}
+        return validate(source, fields, {"address": address_label, "node_ip": "--node-ip"})
 
     def _connection_to(self, address: str) -> dict[str, object]:
         """Return the fields of the SSH connection that the options set; the inventory supplies the other fields."""

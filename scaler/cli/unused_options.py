@@ -9,6 +9,9 @@ if TYPE_CHECKING:
 
     from typer._click import Context
 
+# Counts as an option if the command line describes a new host, also with --name.
+_NEW_HOST = "NAME=ADDRESS"
+
 
 class _Unused(NamedTuple):
     """A rule: the space-separated ``options`` have no effect in ``commands``; no commands means all commands."""
@@ -37,8 +40,8 @@ _SELF_MANAGED_RULES = (
     _Unused(
         "--user --port --key",
         ("add-node", "add-master", "add-etcd", "replace-master"),
-        "without --name, the login comes from the inventory",
-        only_without_option="--name",
+        "without --name or NAME=ADDRESS, the login comes from the inventory",
+        only_without_option=_NEW_HOST,
     ),
     _Unused(
         "--user --port --key --jump --known-hosts",
@@ -74,6 +77,9 @@ _MANAGED_RULES = (
 def warnings(command: str, context: Context) -> list[str]:
     """Return a warning for each option on the command line that has no effect."""
     given_options = list(_options_on_command_line(context))
+    hosts = context.params.get("hosts") or [context.params.get("new")]
+    if "--name" in given_options or any("=" in str(host) for host in hosts):
+        given_options.append(_NEW_HOST)
     self_managed_warnings = list(_warnings_of(_SELF_MANAGED_RULES, command, given_options))
     managed_warnings = list(_warnings_of(_MANAGED_RULES, command, given_options))
     # The inventory is read only if the kind of cluster matters.

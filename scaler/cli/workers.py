@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
@@ -40,6 +41,8 @@ _ADD_NODE = """Examples:
 scaler add-node n2 n3 n4 --cluster prod
 
 scaler add-node n2 n3 --cluster prod --plan
+
+scaler add-node n4=10.0.0.4 n5=10.0.0.5 n6 --pool web --cluster prod
 
 scaler add-node 10.0.0.17 --name n7 --user ops --key ~/.ssh/ops --cluster prod --yes
 
@@ -84,9 +87,7 @@ def add_node(
     keep_going: Annotated[
         bool, typer.Option("--keep-going", help="Self-managed cluster: continue with the hosts that pass preflight.")
     ] = False,
-    pool: Annotated[
-        str, typer.Option(help="Managed cluster: the pool to add nodes to.", autocompletion=names.pools)
-    ] = "",
+    pool: Annotated[str, typer.Option(help="The pool to add the nodes to.", autocompletion=names.pools)] = "",
     count: Annotated[int, typer.Option(min=1, help="Managed cluster: the same as scale --to +N.")] = 1,
     autoscaler: Autoscaler = None,
     rollback: Rollback = False,
@@ -105,8 +106,8 @@ def add_node(
 
         managed = read_managed(flags.cluster)
         if managed is None:
-            _require_only_hosts(flags.cluster, hosts, pool)
-            _add_hosts(command, hosts, host_flags, keep_going=keep_going)
+            _require_hosts(hosts, pool)
+            _add_hosts(command, host_flags.parse_hosts(hosts), pool or None, keep_going=keep_going)
         else:
             from scaler.cloud.scale import ScaleOptions
 
@@ -115,13 +116,14 @@ def add_node(
             _grow_pool(command, managed, pool, count, options)
 
 
-def _require_only_hosts(cluster: str, hosts: Sequence[str], pool: str) -> None:
-    """Refuse add-node on a self-managed cluster if it has --pool, or no hosts."""
-    hint = "scaler add-node HOST; or take any host on standby: scaler scale --workers +1"
-    if pool:
-        raise InputError(f"{cluster} is a self-managed cluster, --pool is not for it", hint=hint)
+def _require_hosts(hosts: Sequence[str], pool: str) -> None:
+    """Refuse add-node on a self-managed cluster if it has no hosts."""
     if not hosts:
-        raise InputError("name the hosts that become workers", hint=hint)
+        size = f"--pool {shlex.quote(pool)} --to +1" if pool else "--workers +1"
+        raise InputError(
+            "name the hosts that become workers of this self-managed cluster",
+            hint=f"scaler add-node HOST; or take any host on standby: scaler scale {size}",
+        )
 
 
 def _require_only_pool(cluster: CloudCluster, hosts: Sequence[str], pool: str) -> None:
@@ -133,23 +135,20 @@ def _require_only_pool(cluster: CloudCluster, hosts: Sequence[str], pool: str) -
         )
 
 
-def _add_hosts(command: ChangeCommand, hosts: Sequence[str], host_flags: NewHostFlags, *, keep_going: bool) -> None:
-    """Add workers to a self-managed cluster; ``hosts`` are names in the inventory, or one address."""
-    from scaler.app.new_hosts import choose
-    from scaler.app.workers import add
-
-    host_from_address = host_flags.host_by_address(hosts)
-    host_names = host_from_address.name if host_from_address else " ".join(hosts)
+def _add_hosts(command: ChangeCommand, given: Sequence[str | Host], pool: str | None, *, keep_going: bool) -> None:
+    """Add workers to a self-managed cluster; each of ``given`` is a name in the inventory, or a new host."""
+    from scaler.app.new_hosts import names_of
+    from scaler.app.workers import add, named_hosts
 
     def choose_hosts(cluster: Cluster) -> Sequence[Host]:
-        return choose(cluster, hosts, host_from_address)
+        return named_hosts.choose(cluster, given, pool)
 
     def plan_and_run(session: Session, chosen_hosts: Sequence[Host]) -> None:
         prepared = add.prepare(session, chosen_hosts, keep_going=keep_going, progress=command.report.say)
         command.carry_out(session, prepared.plan, prepared.refused)
 
     # Read the inventory, choose the hosts, then plan and run under the cluster's lock.
-    lock_description = f"add-node {host_names}"
+    lock_description = f"add-node {names_of(given)}"
     command.change.on_chosen_hosts(command.flags.cluster, lock_description, choose_hosts, plan_and_run)
 
 

@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
 
 
-def choose_hosts(cluster: Cluster, names: Sequence[str], new: Host | None = None) -> list[Host]:
-    """Return the hosts in ``names``, or the ``new`` host of the command line; refuse workers and etcd hosts."""
-    return list(choose(cluster, names, new, to_be="load balancer"))
+def choose_hosts(cluster: Cluster, given: Sequence[str | Host]) -> list[Host]:
+    """Return the ``given`` hosts, of the inventory or of the command line; refuse workers and etcd hosts."""
+    return list(choose(cluster, given, to_be="load balancer"))
 
 
 def with_checks(session: Session, target: Cluster, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -105,5 +105,8 @@ def _still_needed(cluster: Cluster, plan: Plan, host: Host) -> str:
         dead = " --dead" if name in plan.dead else ""
         return f"its removal is incomplete; to finish it: scaler {REMOVE_COMMANDS[plan.removes_from]} {name}{dead}"
     given = name if name in cluster.hosts() else f"{host.connection.address} --name {name}"
+    listed = cluster.hosts().get(name)
+    if host.pool and plan.adds_to == "workers" and not (listed and listed.pool):
+        given += f" --pool {host.pool}"
     command = "scaler init" if plan.creates_cluster else f"scaler {ADD_COMMANDS[plan.adds_to]} {given}"
     return f"its join is incomplete; to finish it: {command}"

@@ -4,7 +4,7 @@
 their size. ``static`` computes the variables of each host, or leaves that to ``ansible``, which runs Ansible.
 ``groups`` and ``connections`` translate the names of other tools, ``ignored`` names the hosts that scaler does not use,
 and ``yaml_file`` and ``ini_file`` edit the two formats, after ``folding`` has made a large file small.
-``variable_edits`` writes the variables of the API endpoint.
+``variable_edits`` writes the variables of the API endpoint. ``preview`` reads an edit before it is written.
 """
 
 from scaler.gateways.inventory.groups import GROUPS

@@ -122,6 +122,13 @@ class IniFile:
             at = len(self._lines)
         self._replace(at, at, entry.lines)
 
+    def set_variable(self, place: Place, name: str, variable: str, value: str) -> None:
+        """Set a ``variable`` that the host ``name`` at ``place`` does not have yet."""
+        line = next(line for line in self._hosts(place[0]) if line.name == name)
+        text = self._lines[line.number].rstrip("\r\n")
+        words = f"{line.words[0]} {variable}={_literal(value)}"
+        self._replace(line.number, line.number + 1, [text.replace(line.words[0], words, 1)])
+
     def merge(self, name: str, source: Place, target: Place) -> None:
         """Move ``name`` from ``source`` to ``target``: add its comments, and the variables that it lacks there."""
         taken = next(line for line in self._hosts(source[0]) if line.name == name)

@@ -66,6 +66,8 @@ def move(
             places[1:] = [place for place in places[1:] if masters not in file.keys((*place[:-1], "children"))]
             wanted[name] = file.groups_of(name) - {standby} | {place[-2] for place in places}
             _join(file, name, variables, places, standby)
+            if group == "workers" and (pool := _new_pool(cluster, host, known.get(host.name))):
+                file.set_variable(places[0], name, "pool", pool)
         return wanted
 
     if all(host.name in _names(cluster, each) for host in hosts for each in groups) and not _editable(cluster):
@@ -74,6 +76,18 @@ def move(
     by_hand = f"the hosts joined; put them under '{named}' by hand" if write else "nothing was changed"
     first = f"put {names} under '{named}' there, then run the same command"
     return _edit(cluster, {name for name, _ in entries}, change, by_hand, first, write=write)
+
+
+def _new_pool(cluster: Cluster, host: Host, listed: Host | None) -> str | None:
+    """Return the pool of ``host``, unless the inventory, which has it as ``listed``, gives it one already."""
+    if host.pool is None or (listed and listed.pool):
+        return None
+    # A resumed run has the pool from its journal.
+    if host.pool not in cluster.settings.pools:
+        raise InputError(
+            f"{host.name}: cluster {cluster.name} has no pool {host.pool}", hint="add it to 'pools' in the inventory"
+        )
+    return host.pool
 
 
 def leave(
@@ -160,11 +174,17 @@ def _edit(
     before, after = parse(folded.text), parse(folded_again)
     for name, groups in wanted.items():
         known = before.variables(name)
-        if after.groups_of(name) != groups or (groups and known and after.variables(name) != known):
+        if after.groups_of(name) != groups or (groups and known and not _are_kept(known, after.variables(name))):
             raise _unsafe_edit_error(path, by_hand)
     if write:
         replace(path, edited)
     return hashlib.sha256(edited).hexdigest()
+
+
+def _are_kept(before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
+    """Return whether a host has the same variables after an edit; one without a pool may have got one."""
+    ignored = {"pool": None} if before.get("pool") is None else {}
+    return {**before, **ignored} == {**after, **ignored}
 
 
 # A change checks its edit when it is planned and when it starts, and then writes it: parse the whole file once.

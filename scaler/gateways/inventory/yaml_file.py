@@ -135,6 +135,14 @@ class YamlFile:
             node = pair[1]
         self._insert(node, entry, number)
 
+    def set_variable(self, place: Place, name: str, variable: str, value: str) -> None:
+        """Set a ``variable`` of the host ``name`` at ``place``."""
+        host = (*place, name)
+        if variable in self.keys(host):
+            self.take(host, variable, comments=False)
+        text = _bare(yaml.safe_dump({variable: value}, default_flow_style=True, **_AS_IS))
+        self.put(host, YamlEntry([text], text))
+
     def merge(self, name: str, source: Place, target: Place) -> None:
         """Move ``name`` from ``source`` to ``target``: add its comments, and the variables that it lacks there."""
         known = self.keys((*target, name))

@@ -119,13 +119,13 @@ def test_a_host_is_chosen_in_capitals_and_with_a_trailing_dot() -> None:
 
 def test_a_name_on_the_command_line_is_resolved(dns: Dns) -> None:
     with pytest.raises(InputError, match=r"n7\.example .*resolve") as refused:
-        new_hosts.choose(examples.cluster(), ["n7.example"], named("n7"))
+        new_hosts.choose(examples.cluster(), [named("n7")])
     assert "--node-ip" in refused.value.hint
     dns["n7.example"] = ["192.0.2.21"]
     with pytest.raises(InputError, match=r"address 192\.0\.2\.21 is w1's"):
-        new_hosts.choose(examples.cluster(), ["n7.example"], named("n7"))
+        new_hosts.choose(examples.cluster(), [named("n7")])
     dns["n7.example"] = ["192.0.2.37"]
-    assert new_hosts.choose(examples.cluster(), ["n7.example"], named("n7"))[0].address == "192.0.2.37"
+    assert new_hosts.choose(examples.cluster(), [named("n7")])[0].address == "192.0.2.37"
 
 
 def test_keys_are_trusted_under_the_name_for_ssh() -> None:

@@ -99,7 +99,7 @@ def test_a_name_that_is_not_a_host_name_is_refused_and_never_run(
 
 def test_all_mistakes_of_a_host_are_reported_together() -> None:
     with pytest.raises(InputError) as refused:
-        NewHostFlags(name="n_7", user="-R", port=0, key=None).host_by_address(["999.1.1.1"])
+        NewHostFlags(name="n_7", user="-R", port=0, key=None).parse_hosts(["999.1.1.1"])
     for field in ("HOST:", "name:", "user:", "port:"):
         assert f"the command line: {field}" in refused.value.message
 
@@ -107,15 +107,15 @@ def test_all_mistakes_of_a_host_are_reported_together() -> None:
 def test_a_key_in_the_home_directory_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / "ops").touch()
-    host = NewHostFlags(name="n7", user="ops", port=2222, key=Path("~/ops")).host_by_address(["10.0.0.17"])
-    assert host is not None
+    (host,) = NewHostFlags(name="n7", user="ops", port=2222, key=Path("~/ops")).parse_hosts(["10.0.0.17"])
+    assert not isinstance(host, str)
     assert host.connection.key == tmp_path / "ops"
     assert (host.connection.user, host.connection.port) == ("ops", 2222)
 
 
 def test_an_ipv6_address_is_an_address() -> None:
-    host = NewHostFlags(name="n7", user="root", port=22, key=None).host_by_address(["2001:db8:0::17"])
-    assert host is not None
+    (host,) = NewHostFlags(name="n7", user="root", port=22, key=None).parse_hosts(["2001:db8:0::17"])
+    assert not isinstance(host, str)
     assert host.address == "2001:db8::17"
 
 

@@ -48,7 +48,7 @@ def test_a_load_balancer_becomes_a_master_only_where_it_is_on_standby_too(tmp_pa
 
 def test_a_host_of_the_command_line_is_chosen_as_given(live: FakeSession) -> None:
     new = context.host("n7", 77, user="ops")
-    assert choose(live.cluster, [], new) == (new,)
+    assert choose(live.cluster, [new]) == (new,)
 
 
 def test_an_unknown_name_is_refused_with_the_hosts_on_standby(live: FakeSession) -> None:
@@ -67,12 +67,12 @@ def test_a_host_with_another_role_cannot_become_a_worker(tmp_path: Path, group: 
 
 def test_the_address_of_another_host_is_refused_with_its_owner(live: FakeSession) -> None:
     with pytest.raises(InputError, match=r"10\.0\.0\.2 is w1's"):
-        choose(live.cluster, [], context.host("n7", 2))
+        choose(live.cluster, [context.host("n7", 2)])
 
 
 def test_a_name_that_the_inventory_has_with_another_address_is_refused(live: FakeSession) -> None:
     with pytest.raises(InputError, match=r"n1 is in .* with address 10\.0\.0\.11"):
-        choose(live.cluster, [], context.host("n1", 77))
+        choose(live.cluster, [context.host("n1", 77)])
 
 
 def test_a_host_given_twice_is_refused(live: FakeSession) -> None:
