@@ -152,7 +152,7 @@ def _resume_run(
     old_plan = old_run.must_be_understood()
     plan: Plan | PoolPlan
     if isinstance(session, Session):
-        if old_plan.kind.recovers_api and not recover_api(command, session):
+        if old_plan.kind.recovers_api and not recover_api(command, session, old_plan.change):
             return
         plan = host_runs.plan_resume(session, old_run, all_runs, progress=report.say)
     else:

@@ -102,15 +102,18 @@ def upgrade(
         command.change.on_hosts(flags.cluster, f"upgrade --to {to}", act, check=checks.must_be_own)
 
 
-def recover_api(command: ChangeCommand, session: Session) -> bool:
-    """Bring the API back if an interrupted upgrade has left it down; return whether the upgrade can be planned now.
+def recover_api(command: ChangeCommand, session: Session, change: str = "upgrade") -> bool:
+    """Bring the API back if an interrupted run of ``change`` has left it down; return whether to plan that change now.
 
-    If it cannot, the recovery is reported as the command's result.
+    Otherwise the recovery is reported as the command's result.
     """
-    from scaler.cli.output import outcome
-    from scaler.maintenance.upgrade import recovery
+    from pkgutil import resolve_name
 
-    plan = recovery.prepare(session, progress=command.report.say)
+    from scaler.cli.output import outcome
+    from scaler.plan.catalog.changes import HOST_CHANGES
+
+    plan_recovery = resolve_name(f"scaler.{HOST_CHANGES[change].recovers_api}")
+    plan = plan_recovery(session, progress=command.report.say)
     if plan is None:
         return True
     run = command.change.perform(session, plan)
@@ -119,7 +122,7 @@ def recover_api(command: ChangeCommand, session: Session) -> bool:
         return False
     for warning in run.warnings:
         command.report.warn(warning)
-    # The upgrade needs its own confirmation, and may change hosts that the recovery did not name.
+    # The change needs its own confirmation, and may change hosts that the recovery did not name.
     command.change.first_plan = None
     session.begin_planning()
     return True

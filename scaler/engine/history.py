@@ -255,10 +255,11 @@ class Run:
         return {name for name in hosts if name in self.begun and not self._needs_no_undo(name)}
 
     def _needs_no_undo(self, name: str) -> bool:
-        """Return whether the host failed, and none of the steps that were started there needs an undo."""
+        """Return whether the host failed or may stay where it stopped, and none of its steps needs an undo."""
         if self.plan is None or self.plan.on_failure == "stop":
             return False
-        if name not in self.failed or name in self.not_undone:
+        stopped_between_steps = self.kind.may_stop_between_steps and self.begun[name] == self.completed.get(name)
+        if not (name in self.failed or stopped_between_steps) or name in self.not_undone:
             return False
         known_steps = [step for step in self.begun[name] if step in STEPS]
         return not has_undo(known_steps)

@@ -5,17 +5,21 @@ from __future__ import annotations
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError
+from scaler.errors import ScalerError, StepError
 from scaler.facts.running import ETCD
+from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import host_script
 from scaler.gateways.timeouts import seconds_for
 from scaler.install.installer import node_installer
 from scaler.model.base import Value
 from scaler.model.logs import before_restart, cause
+from scaler.model.redaction import redact, secrets_in
 from scaler.model.run_state import RunState
 from scaler.steps.etcd import start_timeout
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
 
@@ -25,6 +29,9 @@ RESTART_SECONDS = 200.0
 # A unit that runs now counts as failing if systemd has restarted it this often, the last time within these seconds.
 _RESTARTS = 3
 _RECENT_SECONDS = 60
+# A restarted unit must keep its process for this long, within the timeout.
+_STABLE_SECONDS = 3.0
+_STABLE_TIMEOUT_SECONDS = 20.0
 # The units that this run stopped, by host.
 STOPPED_UNITS = RunState[dict[str, tuple[str, ...]]](lambda _: {})
 
@@ -35,6 +42,16 @@ class _ActiveUnits(Value):
 
 class _RecentRestart(Value):
     restarted: bool
+
+
+class _UnitState(Value):
+    up: bool
+    pid: int
+    restarts: int
+
+
+class _UnitStates(Value):
+    states: dict[str, _UnitState]
 
 
 def active_units(context: StepContext, host: Host, *units: str) -> list[str]:
@@ -80,6 +97,52 @@ def restart(context: StepContext, host: Host, name: str, unit: str) -> str:
     return attempt.error
 
 
+def reload(context: StepContext, host: Host, unit: str) -> str:
+    """Reload ``unit``, or start it if it does not run; return systemctl's error, or nothing."""
+    failed = f"{unit} was not reloaded"
+    attempt = host_script.change(
+        context.ssh,
+        host,
+        "units.reload_or_start",
+        {"unit": unit},
+        host_script.ErrorReport,
+        failed=failed,
+        timeout=SECONDS,
+    )
+    return attempt.error
+
+
+def must_stay_up(context: StepContext, host: Host, units: Sequence[str]) -> None:
+    """Wait until each of ``units`` has kept its process for some seconds; raises StepError with its log otherwise."""
+    if not units:
+        return
+
+    def read_states() -> dict[str, _UnitState]:
+        failed = "the state of its units cannot be read"
+        return host_script.read(
+            context.ssh, host, "units.read_states", {"units": units}, _UnitStates, failed=failed
+        ).states
+
+    def error_for(unit: str) -> StepError:
+        return StepError(f"{unit} does not stay up after its restart{log_excerpt(context, host, unit)}")
+
+    readings = [read_states()]
+
+    def find_unstable() -> list[str]:
+        context.clock.sleep(_STABLE_SECONDS)
+        previous = readings[-1]
+        current = read_states()
+        readings.append(current)
+        for unit in units:
+            # A single exit can be a race with another unit that is starting.
+            if current[unit].restarts - readings[0][unit].restarts > 1 and not current[unit].up:
+                raise error_for(unit)
+        return [unit for unit in units if not current[unit].up or current[unit] != previous[unit]]
+
+    if unstable := wait_while(context.clock, find_unstable, timeout=_STABLE_TIMEOUT_SECONDS, every=0.1):
+        raise error_for(unstable[0])
+
+
 def _has_just_restarted(context: StepContext, host: Host, unit: str) -> bool:
     """Return whether systemd has restarted ``unit`` in the last minute; False if that cannot be read."""
     request = {"unit": unit, "seconds": _RECENT_SECONDS}
@@ -104,7 +167,7 @@ def log_excerpt(context: StepContext, host: Host, unit: str) -> str:
     log_until_exit = before_restart(log)
     if log_until_exit and _has_just_restarted(context, host, unit):
         log = log_until_exit
-    line = cause(log)
+    line = redact(cause(log), secrets_in(context.cluster.variables_of(host)))
     return f"\njournalctl -u {unit} on {host.name}: {line}" if line else ""
 
 

@@ -123,3 +123,9 @@ def kill_and_restart(unit: str) -> None:
 
 def reload(unit: str) -> None:
     exit_on(run_job("reload", unit))
+
+
+def reload_or_start(unit: str) -> Json:
+    """Reload ``unit``, or start it if it does not run; return systemctl's ``error``."""
+    systemctl("reset-failed", unit)
+    return {"error": run_job("reload-or-restart", unit)}

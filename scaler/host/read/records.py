@@ -96,5 +96,9 @@ def unfinished_settings(records: str = RECORDS) -> Dict[str, List[str]]:
     return {record["group"]: record["units"] for record in map(load, paths) if record}
 
 
+def read_unfinished(records: str = RECORDS) -> Json:
+    return {"units": unfinished_settings(records)}
+
+
 def copy_of(path: str, directory: str) -> str:
     return os.path.join(directory, kept_name(path))

@@ -43,6 +43,20 @@ def read_restarted(unit: str, seconds: float) -> Dict[str, bool]:
     return {"restarted": int(state.get("NRestarts") or 0) > 0 and age < seconds}
 
 
+def read_states(units: List[str]) -> Dict[str, object]:
+    """Return for each unit whether it is ``up``, its main process, and how often systemd has restarted it."""
+    states = {}
+    for unit in units:
+        state = properties(unit, "ActiveState", "Type", "MainPID", "NRestarts")
+        has_completed = state.get("Type") == "oneshot" and state.get("ActiveState") == "inactive"
+        states[unit] = {
+            "up": state.get("ActiveState") == "active" or has_completed,
+            "pid": int(state.get("MainPID") or 0),
+            "restarts": int(state.get("NRestarts") or 0),
+        }
+    return {"states": states}
+
+
 def read_stored(unit: str) -> Dict[str, int]:
     """Return how many bytes the main process of ``unit`` has sent to storage (proc(5)); 0 if it does not run."""
     with contextlib.suppress(OSError), open("/proc/%d/io" % main_pid(unit)) as file:

@@ -22,7 +22,7 @@ from scaler.plan import quorum, skew
 from scaler.steps.control_plane.api_servers import client_for
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.gateways.local.store import Binary
@@ -95,6 +95,16 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
             f"{first.name} cannot restart: {why}", hint="repair that first, see scaler status; nothing was changed"
         )
     yield from balancer_checks.inspect(context)
+    yield from outage_warnings(cluster, members, masters)
+    if masters:
+        # With a new API server, the APIs are lost already.
+        allowed = allow_removed_apis or len(masters) < len(cluster.masters)
+        yield from _check_removed_apis(context, upgrade.versions["kubernetes"], allowed=allowed)
+
+
+def outage_warnings(cluster: Cluster, members: Sequence[str], masters: Sequence[str]) -> Iterator[str]:
+    """Yield who has no API while the etcd ``members`` and the API servers of ``masters`` restart in turn."""
+    hosts = cluster.hosts()
     if members and not quorum.tolerance(len(cluster.etcd)):
         yield f"etcd has fewer than 3 members, so the API is down while one restarts: {', '.join(members)}"
     api_host, balancers = cluster.settings.api_host, {host.name for host in cluster.loadbalancers}
@@ -102,10 +112,6 @@ def inspect_control_plane(session: Session, upgrade: Upgrade, *, allow_removed_a
         yield f"{masters[0]} is the only master, so the API is down while its API server restarts; pods keep running"
     elif direct := [n for n in masters if api_host in hosts[n].aliases and n not in balancers]:
         yield f"api_endpoint is on {direct[0]}, so its clients have no API while that API server restarts"
-    if masters:
-        # With a new API server, the APIs are lost already.
-        allowed = allow_removed_apis or len(masters) < len(cluster.masters)
-        yield from _check_removed_apis(context, upgrade.versions["kubernetes"], allowed=allowed)
 
 
 def _check_removed_apis(context: StepContext, target: str, *, allowed: bool) -> Iterator[str]:

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import StepSpec
 
 CHANGE = "upgrade"
+WITHOUT_LEASE = "the API is down, so scaler cannot take the Lease: check that no other run is changing the cluster"
 # The batches of nodes begin after the last of these steps.
 BEFORE_NODES = {
     "binaries_staged",
@@ -75,7 +76,7 @@ def recovery(cluster: Cluster, upgrade: Upgrade) -> Plan:
         cluster=cluster.name,
         hosts=tuple(cluster.hosts()[name] for name in upgrade.hosts),
         steps=tuple(steps),
-        warnings=("the API is down, so scaler cannot take the Lease: check that no other run is changing the cluster",),
+        warnings=(WITHOUT_LEASE,),
         on_failure="stop",
         adds_to="",
         upgrade=upgrade,

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan | None:
     """Return the plan; None if the API is ready, or if no member or API server is in the middle of its upgrade."""
-    if not _is_api_down(session) or _is_being_restored(session):
+    if not needs_recovery(session):
         return None
     progress("the API is not ready: reading the control plane over SSH")
     cluster = session.cluster
@@ -45,6 +45,11 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan | None
         hosts=interrupted,
     )
     return recipe.recovery(cluster, upgrade)
+
+
+def needs_recovery(session: Session) -> bool:
+    """Return whether the API is down, and not because a restore has stopped it."""
+    return _is_api_down(session) and not _is_being_restored(session)
 
 
 def _is_api_down(session: Session) -> bool:

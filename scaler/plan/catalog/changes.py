@@ -52,8 +52,10 @@ class ChangeEntry(NamedTuple):
     abandon_advice: tuple[str, ...] = ()
     # Its hosts get new certificates. That cannot wait, so stale backends of a load balancer only cause a warning.
     renews_certificates: bool = False
-    # An interrupted run can leave the API down, and `runs resume` brings it back first.
-    recovers_api: bool = False
+    # If an interrupted run can leave the API down: the function that plans how it comes back, before a resume.
+    recovers_api: str | None = None
+    # A host works after each of its steps that has no undo. So it is not incomplete if another host stops the run.
+    may_stop_between_steps: bool = False
 
     @property
     def all_steps(self) -> set[str]:
@@ -157,7 +159,7 @@ HOST_CHANGES = {
         fields={"entries", "marks", "sizing", "candidates", "rejoins"},
         group="workers",
         join_steps=_ADD_WORKER,
-        job_actions={"add-node", "scale"},
+        job_actions={"add-node", "scale", "apply"},
     ),
     "remove-node": ChangeEntry(
         "membership",
@@ -166,7 +168,7 @@ HOST_CHANGES = {
         fields={"drain", "seen", "entries", "marks", "sizing", "to_standby"},
         group="workers",
         leave_steps=_REMOVE_WORKER,
-        job_actions={"remove-node", "scale"},
+        job_actions={"remove-node", "scale", "apply"},
     ),
     "replace-node": ChangeEntry(
         "membership",
@@ -304,7 +306,7 @@ HOST_CHANGES = {
             "dns_spread",
         },
         result="upgraded",
-        recovers_api=True,
+        recovers_api="maintenance.upgrade.recovery:prepare",
         words={"nodes_drained": "drain", "etcd_snapshot": "take a snapshot of etcd"},
         abandon_advice=("it may be cordoned, or have components of two versions: run the upgrade again",),
     ),
@@ -317,7 +319,44 @@ HOST_CHANGES = {
         fields={"upgrade"},
         steps={"upgrade_recovered"},
         result="recovered",
-        recovers_api=True,
+        recovers_api="maintenance.upgrade.recovery:prepare",
+    ),
+    "apply": ChangeEntry(
+        "maintenance",
+        replan="maintenance.settings.planning:replan",
+        view="maintenance.settings.view:SettingsView",
+        rollback_by=None,
+        fields={"drain", "seen", "settings_change", "candidates"},
+        steps={
+            "balancer_configured",
+            "member_configured",
+            "apiserver_configured",
+            "controllers_configured",
+            "nodes_cordoned_for_reboot",
+            *_DRAIN,
+            "node_configured",
+            "join_verified",
+            "marks_updated",
+            "nodes_uncordoned",
+            "dns_spread",
+            "settings_recorded",
+        },
+        job_actions={"apply"},
+        result="configured",
+        recovers_api="maintenance.settings.recovery:prepare",
+        may_stop_between_steps=True,
+        words={"nodes_drained": "drain"},
+        abandon_advice=("it may have settings that are not verified; to finish them: scaler apply",),
+    ),
+    "recover-apply": ChangeEntry(
+        "in-place",
+        replan=None,
+        rollback_by=None,
+        view="maintenance.settings.view:SettingsRecoveryView",
+        fields={"settings_change"},
+        steps={"settings_recovered"},
+        result="recovered",
+        recovers_api="maintenance.settings.recovery:prepare",
     ),
     "repair": ChangeEntry(
         "in-place",

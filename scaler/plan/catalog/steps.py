@@ -22,6 +22,8 @@ Tag = Literal[
     "drains",
     "reboots",
     "upgrades-node",
+    "configures-node",
+    "sets-marks",
     "resets",
     "powers-on",
     "powers-off",
@@ -436,6 +438,36 @@ STEPS = {
         "maintenance.upgrade.steps.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}
     ),
     "upgrade_finished": StepEntry("maintenance.upgrade.steps.files:FINISH_UPGRADE", "Upgrade nodes", ""),
+    "balancer_configured": StepEntry(
+        "maintenance.settings.steps.control_plane:CONFIGURE_BALANCER", "Configure", "configure the load balancer"
+    ),
+    "member_configured": StepEntry(
+        "maintenance.settings.steps.control_plane:CONFIGURE_MEMBER",
+        "Configure",
+        "configure etcd",
+        {"disables-backend", "pauses-api-servers"},
+    ),
+    "apiserver_configured": StepEntry(
+        "maintenance.settings.steps.control_plane:CONFIGURE_API_SERVER",
+        "Configure",
+        "configure the API server",
+        {"disables-backend"},
+    ),
+    "controllers_configured": StepEntry(
+        "maintenance.settings.steps.control_plane:CONFIGURE_CONTROLLERS",
+        "Configure",
+        "configure the controller manager or the scheduler",
+    ),
+    "settings_recovered": StepEntry(
+        "maintenance.settings.steps.control_plane:RECOVER_SETTINGS", "Recover", "bring the API back"
+    ),
+    "node_configured": StepEntry(
+        "maintenance.settings.steps.nodes:CONFIGURE_NODES", "Configure nodes", "configure the node", {"configures-node"}
+    ),
+    "marks_updated": StepEntry(
+        "maintenance.settings.steps.nodes:UPDATE_MARKS", "Configure nodes", "set labels and taints", {"sets-marks"}
+    ),
+    "settings_recorded": StepEntry("maintenance.settings.steps.nodes:FINISH_SETTINGS", "Configure nodes", ""),
     "hosts_fenced": StepEntry("maintenance.reboot.steps.hosts:FENCE_HOSTS", "Fence", "cut the power", {"fences"}),
     "etcd_compacted": StepEntry("maintenance.defrag.steps:COMPACT_ETCD", "Prepare", "compact"),
     "member_defragmented": StepEntry(

@@ -45,13 +45,13 @@ def install_balancers(context: StepContext, target: Cluster, masters: Sequence[H
         _configure(own, hosts, masters)
         return
     first, *others = _with_vrrp(own, hosts)
-    with _keeping_vip(own, first):
+    with keeping_vip(own, first):
         _configure(own, [first], masters)
-        _wait_for_holder(own, hosts, only_one=False)
+        wait_for_holder(own, hosts, only_one=False)
     new = hosts_except(others, {each.name for each in context.cluster.loadbalancers})
     _raise_for(on_each(new, partial(_must_hear_holder, own)))
     _configure(own, others, masters)
-    _wait_for_holder(own, hosts)
+    wait_for_holder(own, hosts)
 
 
 def validate_balancers(context: StepContext, target: Cluster, hosts: Sequence[Host]) -> Failures:
@@ -116,7 +116,7 @@ def _with_vrrp(context: StepContext, hosts: Sequence[Host]) -> list[Host]:
 
 
 @contextmanager
-def _keeping_vip(context: StepContext, host: Host) -> Iterator[None]:
+def keeping_vip(context: StepContext, host: Host) -> Iterator[None]:
     """Let a holder answer at the VIP during its reload: Keepalived drops the VIP when multicast becomes unicast."""
     vip = context.cluster.settings.vip
     if holds_vip(context, host):
@@ -155,7 +155,7 @@ def _must_hear_holder(context: StepContext, host: Host) -> None:
         )
 
 
-def _wait_for_holder(context: StepContext, hosts: Sequence[Host], *, only_one: bool = True) -> None:
+def wait_for_holder(context: StepContext, hosts: Sequence[Host], *, only_one: bool = True) -> None:
     """Wait until one of ``hosts`` holds the VIP."""
 
     def problem() -> str:

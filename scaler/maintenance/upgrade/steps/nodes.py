@@ -66,21 +66,26 @@ def _must_work(context: StepContext, host: Host) -> None:
     raise StepError(f"{why} {limit_text(READY_SECONDS)} after its restart{failing_units(context, host)}")
 
 
-def _why_not_working(context: StepContext, host: Host) -> str:
-    """Return why the node does not work yet; its units are read over SSH only once the API shows it as Ready."""
+def why_not_ready(context: StepContext, host: Host) -> str:
+    """Return why the API does not show a working kubelet on ``host``; empty if it does."""
     # A Node stays Ready for a while after its kubelet has stopped.
     if error := catch_error(lambda: context.kube.within(5).probe_kubelet(host.name)):
         return f"the kubelet does not answer ({error.message})"
     node = next(iter(nodes(context.kube, [host.name])), None)
     if node is None:
         return "the Node is deleted"
-    if not node.ready:
-        return f"the node is not Ready ({node.why_not_ready})"
+    return "" if node.ready else f"the node is not Ready ({node.why_not_ready})"
 
+
+def _why_not_working(context: StepContext, host: Host) -> str:
+    """Return why the node does not work yet; its units are read over SSH only once the API shows it as Ready."""
+    if why := why_not_ready(context, host):
+        return why
     units = components.read_units(context, host, NODE)
-    reported = node.status.info.kubelet_version
-    if any(unit.component == "kubelet" and parts(unit.version) != parts(reported) for unit in units):
-        return f"the Node still has the version {reported}"
+    for node in nodes(context.kube, [host.name]):
+        reported = node.status.info.kubelet_version
+        if any(unit.component == "kubelet" and parts(unit.version) != parts(reported) for unit in units):
+            return f"the Node still has the version {reported}"
     return _why_not_running(units)
 
 

@@ -1,0 +1,190 @@
+"""Keep the files of a group of services until their new settings are verified, and restore them.
+
+The order is: ``keep``, the playbook that writes the files, ``activate``, the restarts, and ``forget``.
+The record of a group outlives a killed run, and the next run adds to it. So a restore leads back to the last settings
+that worked, and each unit that may have read other settings is restarted.
+"""
+
+import contextlib
+import json
+import os
+import re
+from typing import Dict, List
+
+from scaler.host.change import files, kept_files, written
+from scaler.host.change.units import run_job
+from scaler.host.common import RECORDS, Json, digest, read_text
+from scaler.host.programs import systemctl
+from scaler.host.read.records import copy_of, directory_of, listed_files, load, receipt_of, written_entries
+
+SYSCTLS = "/proc/sys"
+_SYSCTL_NAME = re.compile(r"(?m)^-?(\w[\w./-]*) *=")
+_UNIT_FILE = re.compile(r"/etc/systemd/system/([^/]+\.service)$")
+# These apply a new configuration without closing their connections.
+_RELOADED_NODE_UNITS = ("kube-lb.service", "pod-bird.service")
+
+
+class _KeptGroup:
+    """The kept files of one group of services, and their ``record``."""
+
+    def __init__(self, group: str, records: str) -> None:
+        self.records = records
+        self.receipt = receipt_of(group, records)
+        self.directory = directory_of(group, records, "apply")
+        empty = {"version": 1, "group": group, "files": {}, "units": [], "state_files": [], "sysctls": {}}
+        self.record: Json = load(os.path.join(self.directory, "record")) or empty
+
+    def store(self) -> None:
+        kept_files.create_directory(self.directory)
+        files.write_record(os.path.join(self.directory, "record"), self.record)
+
+    def keep(self, path: str) -> None:
+        """Make the present state of ``path`` the one that a restore leads back to."""
+        kept_files.create_directory(self.directory)
+        entry = kept_files.keep_file(path, self.directory, files.copy, self.records)
+        # "digests" are those of the kept version, and of each version that scaler has written since.
+        kept = {"written": entry, "digests": [digest(path)]}
+        installed = load(self.receipt)["files"]
+        if path in installed:
+            kept["receipt"] = installed[path]
+        self.record["files"][path] = kept
+
+    def is_changed_by_others(self, path: str) -> bool:
+        return os.path.isfile(path) and digest(path) not in self.record["files"][path]["digests"]
+
+    def original_of(self, path: str) -> str:
+        """Return the copy of what the host had at ``path`` before its installation; empty if it had nothing."""
+        name = load(self.receipt)["files"].get(path)
+        return os.path.join(os.path.dirname(self.directory), name) if name else ""
+
+    def delete(self, path: str) -> None:
+        """Uninstall one file, as a reset of the host would."""
+        if path not in load(self.receipt)["files"]:
+            return
+        for unit in _UNIT_FILE.findall(path):
+            run_job("disable --now", unit)
+        if os.path.lexists(self.original_of(path)):
+            files.copy(self.original_of(path), path)
+        else:
+            files.remove(path)
+        self._set_entries(path, {})
+
+    def restore(self, path: str) -> None:
+        was_missing = not os.path.exists(path)
+        if _version_of(path) != _version_of(copy_of(path, self.directory)):
+            kept_files.restore_file(path, self.directory, files.copy)
+        self._set_entries(path, self.record["files"][path])
+        if was_missing:
+            for unit in _UNIT_FILE.findall(path):
+                run_job("enable", unit)
+
+    def _set_entries(self, path: str, kept: Json) -> None:
+        """Give ``path`` its ``kept`` entries in the receipt and in the record of written files; without any, none."""
+        receipt = load(self.receipt)
+        if "receipt" in kept:
+            receipt["files"][path] = kept["receipt"]
+        else:
+            receipt["files"].pop(path, None)
+        # The receipt's time shows which files of an earlier release are edited. Its keys keep their order.
+        files.write(self.receipt, json.dumps(receipt, indent=1).encode(), keep_time=True)
+        entries = written_entries(self.records)
+        if path in listed_files(self.records):
+            entries[path] = kept.get("written", {"sha256": digest(path)})
+        else:
+            entries.pop(path, None)
+        written.store(entries, self.records)
+
+    def prepare_restarts(self) -> Json:
+        """Let the units find the present files; return the ``units``, and which of them only need a ``reload``."""
+        systemctl("daemon-reload")
+        if self.record["state_files"]:
+            # A running kubelet would write its state again.
+            run_job("stop", "kubelet.service")
+            for path in self.record["state_files"]:
+                files.remove(path)
+        units = self.record["units"]
+        reloadable = units if self.record["group"] == "loadbalancer" else _RELOADED_NODE_UNITS
+        # Only a restart applies a changed unit file.
+        changed_names = {os.path.basename(path) for path in self.record["files"]}
+        return {"units": units, "reload": [unit for unit in units if unit in reloadable and unit not in changed_names]}
+
+
+def _version_of(path: str) -> object:
+    """Return the content, mode and owner of a file as one value to compare; None if it is missing."""
+    if not os.path.isfile(path):
+        return None
+    status = os.stat(path)
+    return digest(path), status.st_mode, status.st_uid, status.st_gid
+
+
+def keep(group: str, digests: Dict[str, str], units: List[str], state_files: List[str], records: str = RECORDS) -> Json:
+    """Keep the files that are about to get the ``digests``; the digest of a file that will be deleted is empty."""
+    kept = _KeptGroup(group, records)
+    if not kept.receipt:
+        raise SystemExit("scaler has no receipt for its " + group)
+    kept_paths = list(kept.record["files"])
+    for path in {*kept_paths, *digests}:
+        # Since a killed run, a person or another command may have changed the file. A restore must not undo that.
+        if path not in kept_paths or kept.is_changed_by_others(path):
+            kept.keep(path)
+    for path, new_digest in digests.items():
+        kept.record["files"][path]["digests"].append(new_digest or digest(kept.original_of(path)))
+    kept.record["units"] = list(dict.fromkeys([*units, *kept.record["units"]]))
+    kept.record["state_files"] = sorted({*state_files, *kept.record["state_files"]})
+    kept.store()
+    return {"receipt": kept.receipt}
+
+
+def activate(group: str, deleted: List[str], records: str = RECORDS) -> Json:
+    """Delete the files ``deleted``, and prepare the restarts with the new settings."""
+    kept = _KeptGroup(group, records)
+    for path in deleted:
+        kept.delete(path)
+    entries = written_entries(records)
+    for path, kept_file in kept.record["files"].items():
+        # The playbook may have put the path of this host's Python into the file.
+        kept_file["digests"].append(entries.get(path, {}).get("sha256", ""))
+        if "/sysctl.d/" in path:
+            kept.record["sysctls"] = {**_read_sysctls(path), **kept.record["sysctls"]}
+    kept.record["activated"] = True
+    kept.store()
+    return kept.prepare_restarts()
+
+
+def _read_sysctls(configuration: str) -> Dict[str, str]:
+    """Return the kernel's present value of each sysctl in the file ``configuration``, by its path."""
+    values = {}
+    for name in _SYSCTL_NAME.findall(read_text(configuration)):
+        # sysctl.d(5): if the first separator is a dot, dots and slashes are interchanged.
+        is_path = re.match(r"[^.]*/", name)
+        path = os.path.join(SYSCTLS, name if is_path else name.translate(str.maketrans("./", "/.")))
+        if os.path.isfile(path):
+            values[path] = read_text(path)
+    return values
+
+
+def restore(group: str, records: str = RECORDS) -> Json:
+    """Put the kept files back, and prepare the restarts; ``saved`` has a copy of each file that others have changed."""
+    kept = _KeptGroup(group, records)
+    paths = kept.record["files"]
+    has_new_files = any(digest(path) != digest(copy_of(path, kept.directory)) for path in paths)
+    saved = {}
+    for path in paths:
+        if kept.is_changed_by_others(path):
+            saved[path] = "%s/%s.%s" % (os.path.dirname(kept.directory), os.path.basename(path), digest(path)[:8])
+            files.copy(os.path.realpath(path), saved[path])
+        kept.restore(path)
+    # The kernel would keep a value that only the new file has set.
+    for path, value in kept.record["sysctls"].items():
+        if read_text(path) != value:
+            with contextlib.suppress(OSError), open(path, "w") as file:
+                file.write(value)
+    if not (has_new_files or kept.record.get("activated")):
+        return {}
+    return {**kept.prepare_restarts(), "saved": saved}
+
+
+def forget(group: str, records: str = RECORDS) -> Json:
+    """Delete the kept files of ``group``."""
+    kept_files.delete_directory("apply-" + group, records)
+    return {}

@@ -1,0 +1,277 @@
+"""Plan new settings from the files on each host, so the same command continues an earlier one."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app import dns_spread
+from scaler.app.control_plane import balancer_checks
+from scaler.engine import history
+from scaler.errors import ScalerError
+from scaler.gateways import kube
+from scaler.install import settings_record
+from scaler.maintenance.reboot import workloads
+from scaler.maintenance.reboot.checks import why_not_joined
+from scaler.maintenance.settings import checks, recipe
+from scaler.maintenance.settings.compare.hosts import Comparison, compare_hosts
+from scaler.maintenance.settings.steps.files import settings_in
+from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
+from scaler.plan import pool_marks
+from scaler.plan.catalog.steps import Tag, has_tag
+from scaler.plan.drain import obstacles
+from scaler.plan.plan import Drain, Plan
+from scaler.plan.recipes.remove_node import pod_start_steps
+from scaler.steps.control_plane.api_servers import why_not_ready
+from scaler.steps.load_balancers import backends
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Hashable
+
+    from scaler.app.session import Session
+
+
+class SettingsRequest(NamedTuple):
+    """The options of a rollout; the ``leaving`` hosts get no settings."""
+
+    drain: Drain
+    max_unavailable: int = 1
+    leaving: Collection[str] = ()
+
+
+def prepare(session: Session, request: SettingsRequest, *, progress: Callable[[str], None]) -> Plan:
+    """Compare the hosts in the session's groups with the inventory, and return the plan; nothing is changed."""
+    planner = _Planner(session, request)
+    if not session.cluster.settings.adopted:
+        planner.compare_files(progress)
+    planner.compare_marks()
+    return planner.plan()
+
+
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Compare the hosts of an earlier run's ``plan`` again, with the inventory as it is now."""
+    others = session.cluster.hosts().keys() - {host.name for host in plan.hosts}
+    request = SettingsRequest(plan.drain or Drain(), settings_in(plan).max_unavailable, leaving=others)
+    return prepare(session, request, progress=progress)
+
+
+def differs(plan: Plan) -> bool:
+    """Return whether ``plan`` does more than record in annotations what the Nodes have already."""
+    changes_marks = any(change.lines() for change in plan.marks_changes.values())
+    return bool(settings_in(plan).hosts) or changes_marks or plan.has_step("awaits-evicted-pods")
+
+
+class _Planner:
+    def __init__(self, session: Session, request: SettingsRequest) -> None:
+        self.session = session
+        self.cluster = cluster = session.cluster
+        self.request = request
+        self.context = session.context_for_planning(recipe.CHANGE)
+        self.state = kube.inspect(session.kube)
+        self.open_runs = history.open_runs_by_host(session.all_runs())
+        self.masters = {host.name for host in cluster.masters}
+        self.changes: dict[str, HostChange] = {}
+        self.marks: dict[str, pool_marks.MarksChange] = {}
+        self.annotations: dict[str, str] = {}
+        self.warnings: list[str] = []
+        # The hosts that do not get all of their changes, with the reason. The unavailable ones get none.
+        self.skipped: dict[str, str] = {}
+        self.unavailable: set[str] = set()
+
+        self.hosts = cluster.control_plane | {host.name: host for host in cluster.workers}
+        for name in request.leaving:
+            # An unfinished rollout would block the host's removal.
+            if not self._was_changed_earlier(name):
+                self.hosts.pop(name, None)
+        for name in self.hosts:
+            for run in self.open_runs.get(name, ()):
+                if run.change != recipe.CHANGE and run.has_changed(name):
+                    hint = history.finish_or_abandon_hint(run.name)
+                    self._leave_out(name, f"run {run.name} ({run.change}) has not finished with it; {hint}")
+
+    def _leave_out(self, name: str, reason: str) -> None:
+        self.skipped[name] = reason
+        self.unavailable.add(name)
+
+    def _available(self) -> list[str]:
+        return [name for name in self.hosts if name not in self.unavailable]
+
+    # Earlier rollouts.
+
+    def _earlier_runs(self, name: str) -> list[history.Run]:
+        return [run for run in self.open_runs.get(name, ()) if run.change == recipe.CHANGE]
+
+    def _was_changed_earlier(self, name: str) -> bool:
+        return any(run.has_changed(name) for run in self._earlier_runs(name))
+
+    def _begun(self, tag: Tag) -> set[str]:
+        """Return the hosts on which an unfinished rollout has begun a step with ``tag``."""
+        names = set()
+        for name in self._available():
+            for run in self._earlier_runs(name):
+                if any(has_tag(step, tag) for step in run.begun.get(name, ())):
+                    names.add(name)
+        return names
+
+    def _resumed_run(self) -> str:
+        """Return the last unfinished rollout, unless this plan leaves out a host that it has changed."""
+        runs: list[history.Run] = []
+        for name in self.hosts:
+            runs += self._earlier_runs(name)
+        if not runs or any(map(self._was_changed_earlier, self.unavailable)):
+            return ""
+        return max(runs, key=lambda run: run.order).name
+
+    # Differences.
+
+    def compare_files(self, progress: Callable[[str], None]) -> None:
+        """Find the changes of files, and refuse those whose restarts are not safe."""
+        hosts = [self.hosts[name] for name in self._available()]
+        results = compare_hosts(self.session, self.state, hosts, progress)
+        comparisons = {}
+        for host in hosts:
+            result = results[host.name]
+            node = self.state.node(host.name)
+            if isinstance(result, ScalerError):
+                self._leave_out(host.name, result.with_hint.removeprefix(f"{host.name}: "))
+            elif node and (why := why_not_joined(node, result.machine_id)):
+                self._leave_out(host.name, why)
+            else:
+                comparisons[host.name] = result
+
+        order = list(comparisons)
+        if any("loadbalancer" in comparison.change.restarts for comparison in comparisons.values()):
+            with balancer_checks.as_preflight_error():
+                serving = backends.serving_balancers(self.context)
+            # An error shows first on a load balancer without the VIP.
+            last = {balancer.name for balancer in backends.vip_holder_last(self.context, serving)[-1:]}
+            order.sort(key=lambda name: name in last)
+        for name in order:
+            self._add_comparison(name, comparisons[name])
+        self.warnings += checks.inspect_restarts(self.context, self.changes)
+        self.warnings += checks.dns_warnings(self.session)
+
+    def _add_comparison(self, name: str, comparison: Comparison) -> None:
+        change = comparison.change
+        self.warnings += [f"{name}: {warning}" for warning in comparison.warnings]
+        reasons = list(comparison.conflicts)
+        for group in comparison.change.restarts:
+            # An unfinished change may be the cause of a fault. Any other fault would fail the verification.
+            if not change.unfinished and (fault := self._fault_of(name, group)):
+                reasons.append(fault)
+                change = _without_group(change, group)
+        if change.restarts:
+            self.changes[name] = change
+        if reasons:
+            self.skipped[name] = "; ".join(dict.fromkeys(reasons))
+        elif node := self.state.node(name):
+            digest = settings_record.digest(self.cluster, self.hosts[name], master=name in self.masters)
+            if node.metadata.annotations.get(settings_record.ANNOTATION) != digest:
+                self.annotations[name] = digest
+
+    def _fault_of(self, name: str, group: ServiceGroup) -> str:
+        """Return why a ``group`` of services does not work now; empty if it does."""
+        node = self.state.node(name)
+        if group == "loadbalancer":
+            return self.session.skipped_balancers.get(name, "")
+        if group == "node" and node is None:
+            return "its Node is not found; see scaler status"
+        if group == "node" and node and not node.ready:
+            return f"it is not Ready ({node.why_not_ready}); repair it, then run: scaler apply"
+        if name in self.masters and (why := why_not_ready(self.context, self.hosts[name])):
+            return f"its API server is not ready ({why}); repair it, then run: scaler apply"
+        return ""
+
+    def compare_marks(self) -> None:
+        """Find the changes of labels and taints."""
+        for name, change in pool_marks.changes(self.cluster, self.state).items():
+            if name not in self.hosts or name in self.unavailable:
+                continue
+            # The pods of a node that is not Ready do not terminate, so it cannot be drained.
+            if change.evicts_pods and not self._was_changed_earlier(name) and (fault := self._fault_of(name, "node")):
+                self.skipped[name] = fault
+            else:
+                self.marks[name] = change
+        self.warnings += pool_marks.origin_warnings(self.cluster, self.state, self.marks)
+
+    # Steps.
+
+    def _node_work(self) -> recipe.NodeWork:
+        """Return what each node gets. It gets the steps of an unfinished rollout again, so that they can be undone."""
+        configured = {name for name, change in self.changes.items() if "node" in change.restarts}
+        drained = {name for name in configured if self.changes[name].drain_reason}
+        drained |= {name for name, change in self.marks.items() if change.evicts_pods}
+        cordoned = self._begun("cordons-for-maintenance")
+        drained |= cordoned & configured
+        return recipe.NodeWork(
+            drained=drained,
+            configured=configured | self._begun("configures-node"),
+            labelled=self.marks.keys() | self._begun("sets-marks"),
+            uncordoned=drained | cordoned,
+        )
+
+    def _kind_of_change(self, name: str) -> Hashable:
+        """Return a value that is equal for the workers of a pool that get the same change."""
+        host = self.hosts[name]
+        files = self.changes[name].files if name in self.changes else ()
+        marks = self.marks[name].lines() if name in self.marks else ()
+        return host.pool, tuple((file.path, file.action, file.lines) for file in files), tuple(marks)
+
+    def _forecast(self, work: recipe.NodeWork, begun: set[str], drain: Drain) -> workloads.RollingForecast:
+        """Return the batches of nodes with their drains; raises an error if a drain cannot succeed."""
+        rolling = work.configured | work.uncordoned
+        kinds = {name: self._kind_of_change(name) for name in self.hosts if name in rolling}
+        batches = recipe.node_batches(self.cluster, kinds, begun, self.request.max_unavailable)
+        # Evicted pods must fit on the nodes as they will be.
+        nodes = [
+            self.marks[node.name].applied_to(node) if node.name in self.marks else node for node in self.state.nodes
+        ]
+        state = self.state.model_copy(update={"nodes": tuple(nodes)})
+        forecast = workloads.predict_batches(
+            self.session, state, batches, drain, begun=begun, drained=work.drained, returning=work.uncordoned
+        )
+        obstacles.refuse(forecast.obstacles)
+        return forecast
+
+    def plan(self) -> Plan:
+        """Return the plan for the differences that were found."""
+        drain = self.request.drain.model_copy(update={"nodes_return": True})
+        work = self._node_work()
+        begun = self._begun("cordons-for-maintenance") | self._begun("configures-node")
+        begun |= {name for name, change in self.changes.items() if "node" in change.unfinished}
+        forecast = self._forecast(work, begun, drain)
+
+        differing = {*self.changes, *self.marks, *self.annotations}
+        names = [name for name in self._available() if name in differing or self._earlier_runs(name)]
+        change = SettingsChange(
+            hosts=self.changes, annotations=self.annotations, max_unavailable=self.request.max_unavailable
+        )
+        steps = recipe.steps(self.cluster, names, change, forecast.batches, work)
+        drains = [spec.hosts for spec in steps if spec.has("drains")]
+        if drains and not begun:
+            # The check follows the control plane, which an earlier run may have left without a service.
+            position = len(recipe.control_plane_turns(self.changes))
+            steps = (*steps[:position], *pod_start_steps(drains[0], forecast.pods), *steps[position:])
+        skipped_warnings = [f"{name} is skipped: {reason}" for name, reason in self.skipped.items()]
+        plan = Plan(
+            change=recipe.CHANGE,
+            cluster=self.cluster.name,
+            hosts=tuple(self.hosts[name] for name in names),
+            steps=steps,
+            warnings=tuple(dict.fromkeys((*self.warnings, *skipped_warnings, *forecast.warnings))),
+            on_failure="undo",
+            adds_to="",
+            drain=drain,
+            identities=workloads.node_identities(self.state, names),
+            pods=tuple(forecast.pods),
+            settings_change=change,
+            marks_changes=self.marks,
+            resumes=self._resumed_run(),
+            skipped=self.skipped,
+        )
+        return dns_spread.add_to_maintenance(self.session, self.state, plan)
+
+
+def _without_group(change: HostChange, group: ServiceGroup) -> HostChange:
+    files = tuple(file for file in change.files if file.group != group)
+    restarts = {other: units for other, units in change.restarts.items() if other != group}
+    return change.model_copy(update={"files": files, "restarts": restarts})

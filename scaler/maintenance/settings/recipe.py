@@ -1,0 +1,121 @@
+"""Roll out the settings of the inventory.
+
+    each load balancer → each etcd member → each API server → each master's controllers
+    → the node of each master → one worker for each distinct change → the other workers in batches
+
+A node is [cordoned, drained,] configured, smoke tested, labelled [and uncordoned]. It keeps its previous files until
+all of that has succeeded.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.maintenance.upgrade.recipe import WITHOUT_LEASE
+from scaler.plan.plan import Plan, StepSpec
+from scaler.plan.recipes import hooks, together
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Hashable, Mapping, Sequence
+
+    from scaler.model.inventory import Cluster
+    from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
+
+CHANGE = "apply"
+CONTROL_PLANE_STEPS: dict[ServiceGroup, str] = {
+    "loadbalancer": "balancer_configured",
+    "etcd": "member_configured",
+    "apiserver": "apiserver_configured",
+    "controllers": "controllers_configured",
+}
+
+
+class NodeWork(NamedTuple):
+    """The names of the nodes that get each part of the rollout."""
+
+    drained: set[str]
+    configured: set[str]
+    labelled: set[str]
+    uncordoned: set[str]
+
+
+def control_plane_turns(changes: Mapping[str, HostChange]) -> list[tuple[str, ServiceGroup]]:
+    """Return each host with each of its groups, in order. An unfinished group may be down, so it comes first."""
+    unfinished: list[tuple[str, ServiceGroup]] = []
+    others: list[tuple[str, ServiceGroup]] = []
+    for group in CONTROL_PLANE_STEPS:
+        for name, change in changes.items():
+            if group in change.unfinished:
+                unfinished.append((name, group))
+            elif group in change.restarts:
+                others.append((name, group))
+    return unfinished + others
+
+
+def node_batches(
+    cluster: Cluster, kinds: Mapping[str, Hashable], begun: Collection[str], size: int
+) -> list[tuple[str, ...]]:
+    """Return the nodes that change together; nodes with equal ``kinds`` get the same change.
+
+    The nodes that an earlier run has ``begun`` come first, and together: all of them may be down or cordoned.
+    """
+    control_plane = cluster.control_plane
+    batches = [tuple(name for name in kinds if name in begun)]
+    tried_kinds = set()
+    followers = []
+    for name, kind in kinds.items():
+        if name in begun:
+            continue
+        if name in control_plane:
+            batches.append((name,))
+        elif kind in tried_kinds:
+            followers.append(name)
+        else:
+            tried_kinds.add(kind)
+            batches.append((name,))
+    batches += [tuple(followers[start : start + size]) for start in range(0, len(followers), size)]
+    return [batch for batch in batches if batch]
+
+
+def steps(
+    cluster: Cluster, names: Sequence[str], change: SettingsChange, batches: Sequence[Sequence[str]], work: NodeWork
+) -> tuple[StepSpec, ...]:
+    """Return all steps for the hosts ``names``; those in no batch need at most new labels, taints and annotations."""
+    specs: list[StepSpec] = []
+    for name, group in control_plane_turns(change.hosts):
+        specs += together([name], CONTROL_PLANE_STEPS[group])
+    in_batches = set[str]().union(*batches)
+    others = [name for name in names if name not in in_batches]
+    with_new_files = [name for name in others if name in change.hosts]
+    without_new_files = [name for name in others if name not in change.hosts]
+    for batch in (with_new_files, *batches, without_new_files):
+        specs += _node_steps(cluster, batch, work)
+    return tuple(specs)
+
+
+def _node_steps(cluster: Cluster, batch: Sequence[str], work: NodeWork) -> tuple[StepSpec, ...]:
+    def among(names: Collection[str]) -> list[str]:
+        return [name for name in batch if name in names]
+
+    return (
+        *hooks.around(cluster, together(among(work.drained), "nodes_cordoned_for_reboot", "nodes_drained")),
+        *together(among(work.configured), "node_configured", "join_verified"),
+        *together(among(work.labelled), "marks_updated"),
+        *together(among(work.uncordoned), "nodes_uncordoned"),
+        *together(batch, "settings_recorded"),
+    )
+
+
+def recovery(cluster: Cluster, change: SettingsChange) -> Plan:
+    """Return the plan that brings the API back; ``change`` has the groups whose change was interrupted."""
+    return Plan(
+        change="recover-apply",
+        cluster=cluster.name,
+        hosts=tuple(cluster.control_plane[name] for name in change.hosts),
+        steps=tuple(StepSpec(step="settings_recovered", hosts=(name,)) for name in change.hosts),
+        warnings=(WITHOUT_LEASE,),
+        on_failure="stop",
+        adds_to="",
+        settings_change=change,
+        without_api=True,
+    )

@@ -1,0 +1,1 @@
+"""Steps that write new settings, restart their services, and roll them back."""

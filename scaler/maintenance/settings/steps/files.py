@@ -1,0 +1,114 @@
+"""Write the files of a group of services, restart its units, and give it its previous files back."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import TYPE_CHECKING, Any
+
+from pydantic import Field
+
+from scaler.errors import StepError
+from scaler.gateways.ssh import host_script
+from scaler.maintenance.settings.compare.hosts import files_to_write
+from scaler.model.base import Value
+from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
+from scaler.steps import units
+from scaler.steps.base import Failures, StepContext, run_playbook
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.plan.plan import Plan
+
+PLAYBOOK = "settings.yml"
+ADVICE = "correct the inventory, then run: scaler apply"
+
+
+class _OperationResult(Value):
+    """What the operations of ``host/change/settings.py`` return."""
+
+    receipt: str = ""
+    units: tuple[str, ...] = ()
+    reload: tuple[str, ...] = ()
+    saved: dict[str, str] = Field(default={})
+
+
+def settings_in(plan: Plan) -> SettingsChange:
+    """Return the change of settings that ``plan`` makes."""
+    return plan.settings_change or SettingsChange()
+
+
+def change_on(context: StepContext, host: Host) -> HostChange:
+    """Return the new settings of ``host``."""
+    return settings_in(context.plan).hosts.get(host.name, HostChange())
+
+
+def keep(context: StepContext, host: Host, group: ServiceGroup) -> dict[str, Any]:
+    """Keep the present files on the host, and return the variables with which ``write`` replaces them."""
+    change = change_on(context, host)
+    new_files = files_to_write(context.cluster, context.ssh, host, change, group)
+    digests = dict.fromkeys(_deleted_paths(change, group), "")
+    entries = []
+    for number, file in enumerate(new_files):
+        source = context.secrets(host.name) / f"settings-{group}-{number}"
+        source.touch(mode=0o600)
+        source.write_bytes(file.content)
+        entries.append(file.as_entry(source))
+        digests[file.path] = hashlib.sha256(file.content).hexdigest()
+    state_files = change.stale_state_files if group == "node" else ()
+    kept = _call(context, host, "keep", group, digests=digests, units=change.restarts[group], state_files=state_files)
+    # files_to_write returns an edited file only if it may be replaced.
+    paths = [file.path for file in new_files]
+    return {"scaler_receipt": kept.receipt, "scaler_files": entries, "overwrite_files": paths}
+
+
+def write(context: StepContext, hosts: Sequence[Host], variables: dict[str, dict[str, Any]]) -> Failures:
+    """Validate and write the new files; nothing is restarted. ``variables`` has the result of ``keep`` by host."""
+    with_files = [host for host in hosts if variables[host.name]["scaler_files"]]
+    return run_playbook(context, PLAYBOOK, "workers", with_files, variables) if with_files else {}
+
+
+def activate(context: StepContext, host: Host, group: ServiceGroup) -> None:
+    """Delete the files that are no longer wanted, and restart the units; raises StepError if one does not stay up."""
+    deleted = _deleted_paths(change_on(context, host), group)
+    _restart(context, host, _call(context, host, "activate", group, deleted=deleted))
+
+
+def restore(context: StepContext, host: Host, group: ServiceGroup) -> None:
+    """Put the previous files back, and restart the units that may have read the new ones."""
+    context.say(f"{host.name}: restoring its previous files")
+    result = _call(context, host, "restore", group)
+    for path, copy in result.saved.items():
+        context.warn(f"{host.name}: {path} was changed by hand before its rollback; that version is {copy}")
+    _restart(context, host, result)
+
+
+def forget(context: StepContext, host: Host, group: ServiceGroup) -> None:
+    """Delete the previous files; the group no longer counts as unfinished."""
+    _call(context, host, "forget", group)
+
+
+def _deleted_paths(change: HostChange, group: ServiceGroup) -> list[str]:
+    return [file.path for file in change.files if file.group == group and file.action == "delete"]
+
+
+def _call(context: StepContext, host: Host, verb: str, group: ServiceGroup, **arguments: object) -> _OperationResult:
+    request = {"group": group, **arguments}
+    failed = "cannot activate its new files" if verb == "activate" else f"cannot {verb} its previous files"
+    return host_script.change(
+        context.ssh, host, f"settings.{verb}", request, _OperationResult, failed=failed, timeout=300
+    )
+
+
+def _restart(context: StepContext, host: Host, pending: _OperationResult) -> None:
+    for unit in pending.units:
+        if unit in pending.reload:
+            context.say(f"{host.name}: reloading {unit}")
+            error = units.reload(context, host, unit)
+        else:
+            context.say(f"{host.name}: restarting {unit}")
+            error = units.restart(context, host, unit.removesuffix(".service"), unit)
+        if error:
+            raise StepError(f"{unit} does not start: {error}{units.log_excerpt(context, host, unit)}")
+    units.must_stay_up(context, host, pending.units)

@@ -1,0 +1,141 @@
+"""Describe the plan of new settings: the changed lines, the restarts and the drains, once for hosts that are alike."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from itertools import groupby
+from typing import TYPE_CHECKING, Any
+
+from scaler.app.change_view import NO_ROLLBACK, ChangeView, PlannedEdit, format_count, section
+from scaler.maintenance.settings import recipe
+from scaler.maintenance.settings.steps.files import settings_in
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Sequence
+
+    from scaler.engine.run import Outcome
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import Plan, StepSpec
+
+
+class SettingsView(ChangeView):
+    """The view of a rollout of settings."""
+
+    plan: Plan
+
+    def result(self, cluster: Cluster, arrow: str) -> Iterator[str]:
+        """Yield how many hosts change."""
+        del cluster, arrow
+        if hosts := self.listed_hosts():
+            yield f"new settings on {format_count(len(hosts), 'host')}"
+        else:
+            yield "no settings change"
+
+    def listed_hosts(self) -> list[Host]:
+        """Return the hosts that get more than an annotation."""
+        names = {name for name, change in self.plan.marks_changes.items() if change.lines()}
+        names.update(settings_in(self.plan).hosts)
+        return [host for host in self.plan.hosts if host.name in names]
+
+    def details(self) -> list[str]:
+        """Return the changed lines of each file, and the changed labels and taints."""
+        hosts_by_difference = defaultdict(list)
+        for name, change in settings_in(self.plan).hosts.items():
+            for file in change.files:
+                hosts_by_difference[f"{file.action} {file.path}", file.lines].append(name)
+        for name, marks in self.plan.marks_changes.items():
+            if marks.lines():
+                hosts_by_difference["labels and taints", tuple(marks.lines())].append(name)
+        lines = []
+        for (subject, changed_lines), names in hosts_by_difference.items():
+            lines.append(f"{self.format_hosts(names)}: {subject}")
+            lines += [f"  {line}" for line in changed_lines]
+        return section("Settings:", lines)
+
+    def hosts_in_warnings(self) -> Collection[str]:
+        """Return the skipped hosts too."""
+        return {*super().hosts_in_warnings(), *self.plan.skipped}
+
+    def order_before_batches(self) -> tuple[list[str], Sequence[StepSpec]]:
+        """Return a line for each step of the control plane, and the steps of the nodes."""
+        lines = []
+        node_steps: list[StepSpec] = []
+        for step, specs in groupby(self.plan.steps, lambda spec: spec.step):
+            if step not in recipe.CONTROL_PLANE_STEPS.values():
+                node_steps += specs
+                continue
+            names = [spec.hosts[0] for spec in specs]
+            pace = ", 1 at a time" if len(names) > 1 else ""
+            lines.append(f"{self.format_hosts(names)}{pace}: {self.plan.kind.words_for(step)}")
+        return lines, node_steps
+
+    def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:
+        """Add the drains with their reasons, the restarts, and the annotations."""
+        del cluster
+        settings = settings_in(self.plan)
+        hosts_by_text = defaultdict(list)
+        for name in self.plan.hosts_of("drains"):
+            hosts_by_text[f"drain: {self._drain_reason(name)}"].append(name)
+        for name, change in settings.hosts.items():
+            if change.stale_state_files and "node" in change.restarts:
+                hosts_by_text[f"delete {', '.join(change.stale_state_files)}"].append(name)
+            for group, units in change.restarts.items():
+                verb = "reload" if group == "loadbalancer" else "restart"
+                text = f"{verb} {_service_names(units)}" if units else "write files that need no restart"
+                if group in change.unfinished:
+                    text += ", to finish an interrupted run"
+                hosts_by_text[text].append(name)
+        for text, names in hosts_by_text.items():
+            yield list(dict.fromkeys(names)), text
+        yield (
+            list({**settings.annotations, **self.plan.marks_changes}),
+            "record the settings in annotations of the Node",
+        )
+        yield from common
+
+    def _drain_reason(self, name: str) -> str:
+        change = settings_in(self.plan).hosts.get(name)
+        marks = self.plan.marks_changes.get(name)
+        if change and change.drain_reason:
+            return change.drain_reason
+        if marks and marks.evicts_pods:
+            return "a new taint would evict its pods all at once"
+        return "an interrupted run has begun that"
+
+    def rollback(self) -> str:
+        """Return what a failure leaves."""
+        return "a host that fails gets its previous settings back, and the run stops; verified changes stay"
+
+    def result_data(self, outcome: Outcome | None) -> dict[str, Any]:
+        """Return the hosts that got more than an annotation, and the skipped hosts with their reasons."""
+        succeeded = set(outcome.succeeded) if outcome else set()
+        configured = [host.name for host in self.listed_hosts() if host.name in succeeded]
+        return {"configured": configured, "skipped": self.plan.skipped}
+
+
+class SettingsRecoveryView(ChangeView):
+    """The view of the run that brings the API back after an interrupted change of settings."""
+
+    plan: Plan
+
+    def result(self, cluster: Cluster, arrow: str) -> Iterator[str]:
+        """Yield the goal of the run."""
+        del cluster, arrow
+        yield "the API answers again"
+
+    def edits(self, cluster: Cluster, common: Iterable[PlannedEdit]) -> Iterator[PlannedEdit]:
+        """Add the services that start, and the hosts that the command may change afterwards."""
+        for name, change in settings_in(self.plan).hosts.items():
+            for group, units in change.restarts.items():
+                yield [name], f"start {_service_names(units) or group}; if that fails, restore the previous files"
+        yield [host.name for host in cluster.loadbalancers], "enable each ready master as a backend"
+        yield list(cluster.hosts()), "apply the inventory where that is needed, with a second plan"
+        yield from common
+
+    def rollback(self) -> str:
+        """Return that no step is undone."""
+        return NO_ROLLBACK
+
+
+def _service_names(units: Iterable[str]) -> str:
+    return ", ".join(unit.removesuffix(".service") for unit in units)
