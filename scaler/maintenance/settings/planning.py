@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import dns_spread
 from scaler.app.control_plane import balancer_checks
 from scaler.engine import history
+from scaler.engine.pod_evictions import read_workload
 from scaler.errors import ScalerError
 from scaler.gateways import kube
 from scaler.install import settings_record
@@ -18,7 +19,7 @@ from scaler.maintenance.settings.steps.files import settings_in
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.plan import pool_marks
 from scaler.plan.catalog.steps import Tag, has_tag
-from scaler.plan.drain import obstacles
+from scaler.plan.drain import new_marks, obstacles
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes.remove_node import pod_start_steps
 from scaler.steps.control_plane.api_servers import why_not_ready
@@ -192,6 +193,9 @@ class _Planner:
             else:
                 self.marks[name] = change
         self.warnings += pool_marks.origin_warnings(self.cluster, self.state, self.marks)
+        if changing := {name: change for name, change in self.marks.items() if not change.is_record_only}:
+            workload = read_workload(self.session, self.state, list(changing))
+            self.warnings += new_marks.check(workload, changing, allow_pending=self.request.drain.allow_pending)
 
     # Steps.
 
@@ -222,10 +226,7 @@ class _Planner:
         kinds = {name: self._kind_of_change(name) for name in self.hosts if name in rolling}
         batches = recipe.node_batches(self.cluster, kinds, begun, self.request.max_unavailable)
         # Evicted pods must fit on the nodes as they will be.
-        nodes = [
-            self.marks[node.name].applied_to(node) if node.name in self.marks else node for node in self.state.nodes
-        ]
-        state = self.state.model_copy(update={"nodes": tuple(nodes)})
+        state = self.state.model_copy(update={"nodes": tuple(new_marks.nodes_after(self.state.nodes, self.marks))})
         forecast = workloads.predict_batches(
             self.session, state, batches, drain, begun=begun, drained=work.drained, returning=work.uncordoned
         )

@@ -86,9 +86,11 @@ def steps(
         specs += together([name], CONTROL_PLANE_STEPS[group])
     in_batches = set[str]().union(*batches)
     others = [name for name in names if name not in in_batches]
-    with_new_files = [name for name in others if name in change.hosts]
-    without_new_files = [name for name in others if name not in change.hosts]
-    for batch in (with_new_files, *batches, without_new_files):
+    # New labels and taints may make room for evicted pods. Without a drain, they wait until all else has succeeded.
+    early = {*change.hosts, *work.labelled} if work.drained else set(change.hosts)
+    first = [name for name in others if name in early]
+    last = [name for name in others if name not in early]
+    for batch in (first, *batches, last):
         specs += _node_steps(cluster, batch, work)
     return tuple(specs)
 

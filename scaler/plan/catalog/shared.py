@@ -28,6 +28,7 @@ SHARED_KEYS = {
         "resumes",
         "rolls_back",
         "allow_untested",
+        "applies_inventory",
         "wants",
     },
     "plan.hosts": {

@@ -1,0 +1,157 @@
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.host.change import written
+from scaler.host.read import records
+from tests.unit.host.sandbox import Sandbox
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+KUBELET = "kubelet.service"
+
+
+class Worker(Sandbox):
+    """A host with scaler's ``config``, and a ``mirror`` that has replaced a file of its distribution."""
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(root)
+        self.stand_in("systemctl")
+        self.config = self.write("etc/config.yaml", "old")
+        self.config.chmod(0o640)
+        self.mirror = self.write("etc/hosts.toml", "mirror")
+        self.write("records/worker.kept/original", "packaged")
+        files = {str(self.config): None, str(self.mirror): "original"}
+        self.receipt = self.write("records/worker.json", json.dumps({"files": files}))
+        self.records = str(self.receipt.parent)
+
+    def call(self, verb: str, **request: object) -> Any:
+        return self.change(f"settings.{verb}", group="node", records=self.records, **request)
+
+    def keep(self, texts: dict[Path, str], units: tuple[str, ...] = (KUBELET,), state: tuple[str, ...] = ()) -> None:
+        digests = {str(path): text and hashlib.sha256(text.encode()).hexdigest() for path, text in texts.items()}
+        self.call("keep", digests=digests, units=units, state_files=state)
+
+    def install(self, path: Path, text: str) -> None:
+        """Write a file as the playbook does."""
+        path.write_text(text)
+        receipt = records.load(str(self.receipt))
+        receipt["files"].setdefault(str(path), None)
+        self.receipt.write_text(json.dumps(receipt))
+        written.record_contents([str(path)], self.records)
+
+    def unfinished(self) -> Any:
+        return self.read("records.read_unfinished", records=self.records)["units"]
+
+
+@pytest.fixture
+def worker(tmp_path: Path) -> Worker:
+    return Worker(tmp_path)
+
+
+def test_changed_created_and_deleted_files_are_restored_with_their_records(worker: Worker) -> None:
+    receipt = records.load(str(worker.receipt))
+    created = worker.root / "etc/new.conf"
+    worker.keep({worker.config: "new", created: "new", worker.mirror: ""})
+    worker.install(worker.config, "new")
+    worker.install(created, "new")
+    worker.config.chmod(0o600)
+    for _ in range(2):
+        worker.call("activate", deleted=[str(worker.mirror)])
+    assert worker.mirror.read_text() == "packaged"
+    assert records.listed_files(worker.records).keys() == {str(worker.config), str(created)}
+
+    for _ in range(2):
+        assert worker.call("restore") == {"units": [KUBELET], "reload": [], "saved": {}}
+    assert (worker.config.read_text(), worker.config.stat().st_mode & 0o777) == ("old", 0o640)
+    assert (worker.mirror.read_text(), created.exists()) == ("mirror", False)
+    assert records.load(str(worker.receipt)) == receipt
+    assert records.written_entries(worker.records).keys() == receipt["files"].keys()
+    assert all(records.unedited_names(path, worker.records) for path in receipt["files"])
+
+
+def test_a_deletion_does_not_hide_an_edit_on_a_host_of_an_earlier_release(worker: Worker) -> None:
+    os.utime(worker.receipt, (1000, 1000))
+    worker.keep({worker.mirror: ""})
+    worker.call("activate", deleted=[str(worker.mirror)])
+    assert records.unedited_names(str(worker.config), worker.records) == []
+
+
+def test_a_second_run_keeps_the_first_files_and_finishes_the_first_restarts(worker: Worker) -> None:
+    state = worker.write("cpu_manager_state")
+    worker.keep({worker.config: "bad"}, state=(str(state),))
+    worker.install(worker.config, "bad")
+    assert worker.unfinished() == {"node": [KUBELET]}
+    worker.keep({worker.config: "worse"}, units=("kube-lb.service",))
+    worker.install(worker.config, "worse")
+    assert worker.call("activate", deleted=[]) == {"units": ["kube-lb.service", KUBELET], "reload": ["kube-lb.service"]}
+    assert (worker.calls(), state.exists()) == (["daemon-reload", f"stop {KUBELET}"], False)
+    worker.call("restore")
+    worker.call("forget")
+    assert (worker.config.read_text(), worker.unfinished()) == ("old", {})
+
+
+def test_nothing_restarts_if_nothing_was_written(worker: Worker) -> None:
+    worker.keep({worker.config: "refused"})
+    assert worker.call("restore") == {}
+
+
+def test_an_edit_between_two_runs_stays(worker: Worker) -> None:
+    worker.keep({worker.config: "bad"})
+    worker.install(worker.config, "bad")
+    worker.config.write_text("repaired by hand")
+    worker.keep({})
+    worker.call("restore")
+    assert worker.config.read_text() == "repaired by hand"
+    assert records.unedited_names(str(worker.config), worker.records) == []
+
+
+def test_an_edit_during_a_run_is_saved(worker: Worker) -> None:
+    worker.keep({worker.config: "bad"})
+    worker.config.write_text("by hand")
+    copy = worker.call("restore")["saved"][str(worker.config)]
+    worker.call("forget")
+    assert (worker.config.read_text(), (worker.root / copy).read_text()) == ("old", "by hand")
+
+
+def test_the_kernel_gets_the_value_back_that_only_the_new_file_has_set(worker: Worker) -> None:
+    worker.replaced['SYSCTLS = "/proc/sys"'] = f'SYSCTLS = "{worker.root}/sys"'
+    value = worker.write("sys/net/eth0.5/rp_filter", "0\n")
+    configuration = worker.write("sysctl.d/90.conf")
+    worker.keep({configuration: "net.eth0/5.rp_filter = 1\n"})
+    worker.install(configuration, "net.eth0/5.rp_filter = 1\n")
+    for _ in range(2):
+        worker.call("activate", deleted=[])
+        value.write_text("1\n")
+    worker.call("restore")
+    assert value.read_text() == "0\n"
+
+
+def test_an_upgrade_and_new_settings_keep_their_files_apart(worker: Worker) -> None:
+    worker.write("records/etcd.json", '{"files": {}}')
+    files = {"etcd": [str(worker.config)]}
+    worker.change("settings.keep", group="etcd", digests={}, units=[], state_files=[], records=worker.records)
+    worker.change("upgrade.previous.forget", components=["etcd"], records=worker.records)
+    worker.change("upgrade.previous.keep", files=files, versions={"etcd": "3.6.1"}, records=worker.records)
+    assert worker.unfinished() == {"etcd": []}
+    worker.change("settings.forget", group="etcd", records=worker.records)
+    assert [path.name for path in (worker.root / "records/etcd.kept").iterdir()] == ["upgrade-etcd"]
+
+
+def test_a_unit_is_up_if_it_runs_or_has_completed(worker: Worker) -> None:
+    worker.stand_in(
+        "systemctl",
+        "*runs) echo ActiveState=active; echo MainPID=7;; *once) echo ActiveState=inactive; echo Type=oneshot;; "
+        "*loops) echo ActiveState=activating; echo NRestarts=4;;",
+    )
+    assert worker.read("units.read_states", units=["runs", "once", "loops"])["states"] == {
+        "runs": {"up": True, "pid": 7, "restarts": 0},
+        "once": {"up": True, "pid": 0, "restarts": 0},
+        "loops": {"up": False, "pid": 0, "restarts": 4},
+    }
