@@ -49,6 +49,24 @@
         name: kube_proxy
         tasks_from: declare
     - name: Install the worker's files and start its services
+      # For a run by hand. scaler merges the values of the host's pool itself, and does not pass its name.
+      vars:
+        _pool: "{{ pools[pool] if pool | default('', true) and not _kubelet_on_master else {} }}"
+        kubelet_config: >-
+          {{ hostvars[inventory_hostname].kubelet_config | default({})
+          | combine(_pool.kubelet_config | default({}), recursive=true) }}
+        containerd_config: >-
+          {{ hostvars[inventory_hostname].containerd_config | default({})
+          | combine(_pool.containerd_config | default({}), recursive=true) }}
+        registries: >-
+          {{ hostvars[inventory_hostname].registries | default({})
+          | combine(_pool.registries | default({}), recursive=true) }}
+        registry_mirrors: >-
+          {{ hostvars[inventory_hostname].registry_mirrors | default({})
+          | combine(_pool.registry_mirrors | default({})) }}
+        worker_files: >-
+          {{ hostvars[inventory_hostname].worker_files | default({})
+          | combine(_pool.worker_files | default({})) }}
       scaler_bundle:
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"

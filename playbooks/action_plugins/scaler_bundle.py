@@ -200,6 +200,8 @@ class ActionModule(HostModule):
             return environment().get_template(str(value)).render(**values).encode()
         except UndefinedError as e:
             raise AnsibleActionFail(f"template {value}: {e}") from e
+        except ScalerError as e:
+            raise AnsibleActionFail(e.message) from e
 
     def _send(self, blobs: dict[str, Path], *, zstd: bool) -> str:
         """Send ``blobs`` as one archive; return where it is on the host."""

@@ -15,6 +15,7 @@ from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
 from scaler.gateways.ansible.payload import CACHE
 from scaler.gateways.clock import retry
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, nodes, resources
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml
@@ -396,6 +397,7 @@ class TemplateNodes(NodeInstaller):
             **self._defaults,
             **self._inherited_variables,
             **context.cluster.settings.model_dump(include=set(node_features.FILES), exclude_none=True),
+            **node_inputs.read(context.cluster, host, master=context.is_master(host)),
             "_kubelet_on_master": context.is_master(host),
             "node_name": host.name,
             "node_ip": host.address,

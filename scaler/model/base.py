@@ -77,6 +77,10 @@ def message_of(finding: ErrorDetails) -> str:
     return (wants_text and needs_quotes(finding["input"])) or finding["msg"].removeprefix("Value error, ")
 
 
+def _has_password(value: object) -> bool:
+    return isinstance(value, dict | list) and "password" in _SHORT.repr(value)
+
+
 def _without_logins(value: object) -> str:
     return _LOGIN.sub("***@", _SHORT.repr(value))
 
@@ -102,7 +106,8 @@ def input_error(
         # The input of a finding about a whole model is all its fields; the message names those that matter.
         has_input = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
         mistyped_password = finding["type"] == "extra_forbidden" and re.search("power|pas+w", path.rpartition(".")[2])
-        given = f" (given: {_without_logins(value)})" if has_input and not mistyped_password else ""
+        may_be_secret = mistyped_password or "registries" in finding["loc"] or _has_password(value)
+        given = f" (given: {_without_logins(value)})" if has_input and not may_be_secret else ""
         message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):
             message, given = "has no value", ""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import ipaddress
+import os
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
@@ -13,7 +15,15 @@ from scaler.model.base import Value, WrittenValue
 from scaler.model.durations import TimeoutFactor
 from scaler.model.endpoints import join_host_port, split_pair
 from scaler.model.hooks import Hook
-from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, labels_and_taints
+from scaler.model.machine_pools import (
+    Carried,
+    LabelValue,
+    MachinePool,
+    NodeVariables,
+    PoolName,
+    labels_and_taints,
+    merge_fields,
+)
 from scaler.model.names import (
     Address,
     Architecture,
@@ -37,6 +47,7 @@ from scaler.model.names import (
     number_as_text,
 )
 from scaler.model.power import Power
+from scaler.model.registries import Registries, RegistryAccess, merge_registries
 from scaler.model.runtime import NoProxy, Proxy, RegistryMirrors
 from scaler.model.summaries import host_list, shown
 from scaler.model.verify_pods import VerifyPods
@@ -207,6 +218,7 @@ class Settings(WrittenValue):
     containerd_proxy: Proxy = Field(default="", repr=False)
     containerd_no_proxy: NoProxy = ()
     registry_mirrors: RegistryMirrors = Field(default={})
+    registries: Registries = Field(default={})
     cgroup_driver: Literal["cgroupfs", "systemd"] = "systemd"
     pause_image: ImageName = "registry.k8s.io/pause:3.9"
     verify_image: ImageName = "docker.io/library/busybox:1.36"
@@ -247,6 +259,7 @@ class Settings(WrittenValue):
     timeout_factor: TimeoutFactor = 1.0
     reconnect_seconds: int = Field(default=60, ge=0)
     pools: dict[PoolName, MachinePool] = Field(default={})
+    pool_resources_seconds: int = Field(default=600, ge=0)
     hooks: tuple[Hook, ...] = Field(default=(), exclude_if=lambda hooks: not hooks)
     worker_model: Path | None = None
     masters_from_reference: bool = False
@@ -374,6 +387,8 @@ class Cluster(Value):
     workers: tuple[Host, ...] = ()
     loadbalancers: tuple[Host, ...] = ()
     standby: tuple[Host, ...] = ()
+    # The inventory as it is written, if the groups above have the hosts that run instead. No run edits its groups then.
+    listed: Cluster | None = Field(default=None, exclude=True, repr=False)
 
     @property
     def name(self) -> str:
@@ -409,11 +424,58 @@ class Cluster(Value):
         """Return the name of ``group`` in the inventory."""
         return self.group_names.get(group, group)
 
-    def variables_of(self, host: Host) -> dict[str, JsonValue]:
-        """Return the roles' variables of ``host``; one from the command line has none, and gets the first master's."""
+    def local_path(self, written: str) -> Path:
+        """Return the path of a file on this machine that the inventory names."""
+        # Path.expanduser raises an error for an unknown user.
+        return self.directory.absolute() / os.path.expanduser(written)  # noqa: PTH111
+
+    def pool_of(self, host: Host, *, master: bool = False) -> MachinePool:
+        """Return the pool of ``host``; an empty one if it has none, is a master, or becomes a ``master``."""
+        is_master = master or any(host.name == other.name for other in self.masters)
+        if is_master or host.pool not in self.settings.pools:
+            return _no_pool()
+        return self.settings.pools[host.pool]
+
+    def registries_of(self, host: Host, *, master: bool = False) -> dict[str, RegistryAccess]:
+        """Return the CAs and logins of registries that ``host`` gets."""
+        return merge_registries(self.settings.registries, self.pool_of(host, master=master).registries)
+
+    def variables_of(self, host: Host, *, master: bool = False) -> dict[str, JsonValue]:
+        """Return the roles' variables of ``host`` with those of its pool, and without the passwords of registries."""
+        variables: dict[str, Any] = dict(self._own_variables(host))
+        pool = self.pool_of(host, master=master)
+        for name, fields in (("kubelet_config", pool.kubelet_config), ("containerd_config", pool.containerd_config)):
+            if fields:
+                variables[name] = merge_fields(variables.get(name), fields)
+        if pool.registry_mirrors:
+            mirrors = self.settings.registry_mirrors | pool.registry_mirrors
+            variables["registry_mirrors"] = {registry: list(urls) for registry, urls in mirrors.items()}
+        if self.settings.registries or pool.registries:
+            registries = self.registries_of(host, master=master)
+            variables["registries"] = {name: self._with_full_path(access, "ca") for name, access in registries.items()}
+        if "worker_files" in variables or pool.worker_files:
+            files = NodeVariables(worker_files=variables.get("worker_files", {})).worker_files | pool.worker_files
+            variables["worker_files"] = {
+                path: self._with_full_path(file, "src") for path, file in files.items() if file
+            }
+        return variables
+
+    def _with_full_path(self, entry: Value, field: str) -> dict[str, Any]:
+        """Return ``entry`` as JSON, with an absolute path in ``field``."""
+        values = entry.model_dump(mode="json", exclude_none=True)
+        if field in values:
+            values[field] = str(self.local_path(values[field]))
+        return values
+
+    def _own_variables(self, host: Host) -> dict[str, JsonValue]:
+        """Return the variables of ``host``; one from the command line has none, and gets the first master's."""
         if host.variables or not self.masters[0].variables:
             return host.variables
-        return self.hosts().get(host.name, self.masters[0]).variables
+        for group in _GROUPS:
+            for known in getattr(self, group):
+                if known.name == host.name:
+                    return dict(known.variables)
+        return self.masters[0].variables
 
     def carried_by(self, host: Host, *, master: bool = False) -> Carried:
         """Return the labels and taints for the Node of ``host``; a master can have a failure domain, but no pool."""
@@ -447,6 +509,22 @@ class Cluster(Value):
         return self
 
     @model_validator(mode="after")
+    def _node_variables_have_an_effect(self) -> Cluster:
+        if not self.settings.worker_model:
+            return self
+        ignored = {"registries"} if self.settings.registries else set()
+        for host in self.hosts().values():
+            ignored.update(name for name in ("containerd_config", "worker_files") if host.variables.get(name))
+        for pool_name, pool in self.settings.pools.items():
+            ignored.update(f"pools.{pool_name}.{name}" for name in NodeVariables.model_fields if getattr(pool, name))
+        if ignored:
+            raise ValueError(
+                f"{', '.join(sorted(ignored))} would have no effect, since workers of an adopted cluster get the files "
+                f"in {self.settings.worker_model}: delete that from the inventory, and change those files instead"
+            )
+        return self
+
+    @model_validator(mode="after")
     def _no_worker_is_on_standby(self) -> Cluster:
         workers = {host.name for host in self.workers}
         both = shown(host_list(host.name for host in self.standby if host.name in workers))
@@ -466,6 +544,11 @@ class Cluster(Value):
             if bmc and (other := owner.setdefault(bmc.url, host.name)) != host.name:
                 raise ValueError(f"power_address {bmc.power_address} belongs to both {other} and {host.name}")
         return self
+
+
+@cache
+def _no_pool() -> MachinePool:
+    return MachinePool()
 
 
 def _of_pool(pool: str | None, hosts: list[Host]) -> tuple[Host, ...]:

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from pydantic import AfterValidator, BeforeValidator, Field, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, JsonValue, model_validator
 
 from scaler.model.base import Value, WrittenValue
+from scaler.model.containerd_config import ContainerdConfig
 from scaler.model.names import MAX_NAME, Word
 from scaler.model.power import PowerReading
+from scaler.model.registries import Registries
+from scaler.model.resources import amount
+from scaler.model.runtime import RegistryMirrors
+from scaler.model.worker_files import WorkerFiles
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -103,7 +108,28 @@ def _taint(value: object) -> object:
     return {"key": match["key"], "value": match["value"] or "", "effect": match["effect"]}
 
 
-class MachinePool(WrittenValue):
+_UNLESS_EMPTY: Any = Field(default={}, exclude_if=lambda value: not value)
+
+
+class NodeVariables(WrittenValue):
+    """The variables of nodes that a pool can set too."""
+
+    kubelet_config: dict[str, JsonValue] = _UNLESS_EMPTY
+    containerd_config: ContainerdConfig = _UNLESS_EMPTY
+    registries: Registries = _UNLESS_EMPTY
+    registry_mirrors: RegistryMirrors = _UNLESS_EMPTY
+    worker_files: WorkerFiles = _UNLESS_EMPTY
+
+
+def merge_fields(fields: object, of_pool: Mapping[str, JsonValue]) -> dict[str, JsonValue]:
+    """Return ``fields`` with those of a pool, at any depth; a null stays, since it also removes scaler's own field."""
+    merged = dict(fields) if isinstance(fields, dict) else {}
+    for name, value in of_pool.items():
+        merged[name] = merge_fields(merged.get(name), value) if isinstance(value, dict) else value
+    return merged
+
+
+class MachinePool(NodeVariables):
     """A pool: its minimum and maximum number of workers, and the labels and taints of its Nodes.
 
     ``cpu`` and ``memory`` are the size of a machine, and ``resources`` are what pods can use of it. The cluster
@@ -119,6 +145,11 @@ class MachinePool(WrittenValue):
     cpu: Quantity | None = None
     memory: Quantity | None = None
     resources: dict[Annotated[str, AfterValidator(_resource)], Quantity] = Field(default={})
+
+    @property
+    def extended_resources(self) -> dict[str, str]:
+        """The resources that a device plugin reports, like GPUs; the kubelet's own have no domain."""
+        return {name: quantity for name, quantity in self.resources.items() if "/" in name and amount(quantity)}
 
     @model_validator(mode="after")
     def _in_order(self) -> MachinePool:

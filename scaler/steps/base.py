@@ -211,7 +211,7 @@ def run_playbook(
 def _inventory_variables(context: StepContext, host: Host) -> dict[str, Any]:
     """Return the variables of ``host`` in the inventory, with its architecture."""
     arch = context.cluster.settings.for_host(host).kubernetes_arch
-    return {**context.cluster.variables_of(host), "kubernetes_arch": arch}
+    return {**context.cluster.variables_of(host, master=context.is_master(host)), "kubernetes_arch": arch}
 
 
 def _update_failures(failures: Failures, host_runs: dict[str, HostRun]) -> None:

@@ -84,6 +84,8 @@ VALUES: dict[str, Any] = {
     "pod_cidr": "10.244.0.0/16",
     "pod_cidr_node_mask": 24,
     "pod_routes_python": "/usr/bin/python3",
+    "containerd_config": {},
+    "registries": {},
     "registry_mirrors": {},
     "service_cidr": "10.96.0.0/16",
     "vip": "10.0.0.100",

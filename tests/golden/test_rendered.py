@@ -92,7 +92,7 @@ def test_every_golden_file_is_rendered() -> None:
 
 
 def test_every_template_with_flags_or_fields_has_a_golden_file() -> None:
-    secrets = {"kubeconfig.j2", "kube-apiserver/encryption.yaml.j2"}
+    secrets = {"kubeconfig.j2", "kube-apiserver/encryption.yaml.j2", "containerd/registry-passwords.toml.j2"}
     found = {path.relative_to(assets.TEMPLATES).as_posix() for path in assets.TEMPLATES.rglob("*.j2")}
     on_hosts = {name for name in found if not name.startswith(OF_THE_CONTROLLER)}
     assert on_hosts - secrets == {f"{file}.j2" for file in FILES}

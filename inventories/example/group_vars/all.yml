@@ -101,7 +101,11 @@ api_endpoint: 192.0.2.10:6443
 # a machine, for an autoscaler that needs it while the pool has no Node. For example:
 # {web: {min: 2, max: 10, labels: {disk: ssd}, taints: ["dedicated=web:NoSchedule"], cpu: 8, memory: 32Gi}, batch: {}}
 # A pool, like a host, can also have the power settings of docs/reference/hooks-and-power.md, like power: redfish.
+# A pool's kubelet_config, containerd_config, registries, registry_mirrors and worker_files are merged over the others.
 # pools: {}
+
+# Seconds that a join waits until the Node has the extended resources of its pool, like nvidia.com/gpu. 0: do not wait.
+# pool_resources_seconds: 600
 
 # Programs on this machine that run before and after a host is added, drained or removed, with JSON on their standard
 # input, see docs/reference/hooks-and-power.md. For example:
@@ -246,6 +250,11 @@ runc_version: "1.4.5"
 # {docker.io: [https://mirror.example.com], registry.k8s.io: [https://harbor.example.com/v2/k8s]}
 # registry_mirrors: {}
 
+# The CA and the login of registries and mirrors, by HOST or HOST:PORT. Encrypt a password with ansible-vault
+# encrypt_string, or take it from the environment as in this example:
+# {registry.example.com: {ca: files/ca.crt, username: nodes, password: "{{ lookup('env', 'REGISTRY_PASSWORD') }}"}}
+# registries: {}
+
 # Packages that scaler prefetch installs on a host that has no containerd yet, with runtime_source distribution.
 # prefetch_packages: [containerd]
 
@@ -370,6 +379,7 @@ runc_version: "1.4.5"
 # {failCgroupV1: false}. They replace scaler's own or are added to them. docs/reference/inventory.md has examples.
 # kubelet_config: {}
 # kubelet_extra_args: {}
+# containerd_config: {}
 # kube_proxy_config: {}
 # kube_apiserver_extra_args: {}
 # kube_controller_manager_extra_args: {}
@@ -380,6 +390,10 @@ runc_version: "1.4.5"
 # directory. The first is for the API server, the controller manager and the scheduler.
 # kube_apiserver_files: {}
 # etcd_files: {}
+
+# Further files for nodes, written in the same way, or with a mode and the units that restart when the file changes:
+# {/etc/multipath.conf: {src: files/multipath.conf, mode: "0644", units: [multipathd.service]}}
+# worker_files: {}
 
 # More DNS names and IP addresses for the certificates of new API servers and etcd members. They also get the names that
 # the running ones have.

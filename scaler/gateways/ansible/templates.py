@@ -10,7 +10,7 @@ import jinja2
 from jinja2 import meta
 
 from scaler import assets
-from scaler.gateways.ansible import etcd_settings, extra_settings
+from scaler.gateways.ansible import containerd_files, etcd_settings, extra_settings
 from scaler.gateways.local import safe_yaml
 from scaler.model import reservations, runtime, versions
 
@@ -34,6 +34,8 @@ def environment() -> jinja2.Environment:
     env.tests["version_with_field"] = versions.has_field
     env.tests["version_needing_gate"] = versions.needs_gate
     env.filters["with_fields"] = extra_settings.with_fields
+    env.filters["with_containerd_settings"] = containerd_files.with_settings
+    env.filters["containerd_logins"] = containerd_files.logins_file
     env.filters["with_flags"] = extra_settings.with_flags
     env.filters["with_etcd_variables"] = etcd_settings.with_variables
     env.filters["as_etcd_flags"] = etcd_settings.unit_flags
@@ -47,10 +49,12 @@ def environment() -> jinja2.Environment:
 
 @cache
 def variables_of(template: str) -> frozenset[str]:
-    """Return the names of the variables that ``templates/<template>`` uses."""
+    """Return the names of the variables that ``templates/<template>`` uses, also in the templates it includes."""
     env = environment()
     source = env.loader.get_source(env, template)[0] if env.loader else ""
-    return frozenset(meta.find_undeclared_variables(env.parse(source)))
+    tree = env.parse(source)
+    included = [variables_of(name) for name in meta.find_referenced_templates(tree) if name]
+    return frozenset(meta.find_undeclared_variables(tree)).union(*included)
 
 
 @cache

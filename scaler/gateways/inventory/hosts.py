@@ -14,6 +14,7 @@ from scaler.gateways.inventory import connections, power, variables
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback
 from scaler.model.inventory import Host, Settings
+from scaler.model.machine_pools import NodeVariables
 from scaler.model.names import canonical
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ class Builder:
         connection = connections.fields(where, values)
         if connection.get("key"):
             connection["key"] = (self._directory / Path(connection["key"]).expanduser()).resolve()
+        _check_node_variables(where, values)
         return {
             "connection": connection,
             "variables": variables.validate(
@@ -68,6 +70,14 @@ class Builder:
             "arch": values.get(_ARCH) or Settings.model_fields[_ARCH].default,
             **{field: values[field] for field in _PLACE if field in values},
         }
+
+
+def _check_node_variables(where: str, values: Mapping[str, Any]) -> None:
+    given = {name: values[name] for name in ("containerd_config", "worker_files") if isinstance(values.get(name), dict)}
+    try:
+        NodeVariables.model_validate(given)
+    except ValidationError as e:
+        raise input_error(where, e, names={"[key]": ""}) from e
 
 
 @cache

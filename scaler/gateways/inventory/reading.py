@@ -45,6 +45,7 @@ _PATHS = {
 }
 # What differs between hosts with the same mistake: the value that was given, any quoted text, numbers and addresses.
 _VALUES = re.compile(r"\(given: .*|'[^']*'|\"[^\"]*\"|\S*\d\S*")
+_WITH_PASSWORDS = ("containerd_proxy", "pools", "registries")
 _REQUIRED = tuple(name for name, field in Settings.model_fields.items() if field.is_required() and name not in _PATHS)
 
 
@@ -218,7 +219,7 @@ def _build_hosts(found: _RawInventory) -> tuple[dict[str, Host], list[InputError
 
 def _with_place(found: _RawInventory, problem: str, names: Sequence[str]) -> str:
     """Return ``problem`` with the line of a group's variable that causes it, or else with the hosts that have it."""
-    variable = problem.split(maxsplit=1)[0].rstrip(":")
+    variable = problem.split(maxsplit=1)[0].rstrip(":").partition(".")[0]
     if place := found.files.shared_place(variable, names[0]):
         return f"{place}: {problem}"
     own = found.place(variable, names[0])
@@ -263,11 +264,20 @@ def _must_agree(found: _RawInventory) -> None:
         for variable in cluster_wide & values.keys():
             other, value = first.setdefault(variable, (name, values[variable]))
             if value != values[variable]:
+                difference = f"is {values[variable]!r} for {name} and {value!r} for {other}"
+                if variable in _WITH_PASSWORDS:
+                    difference = f"differs between {name} and {other}"
                 raise InputError(
-                    f"{found.place(variable, name)}: {variable} is {values[variable]!r} for {name} and {value!r} "
-                    f"for {other}",
+                    f"{found.place(variable, name)}: {variable} {difference}",
                     hint="it applies to the whole cluster: set it once, in group_vars/all.yml",
                 )
+    lacking = [name for name, values in found.hosts.items() if "registries" not in values]
+    if "registries" in first and lacking:
+        name, _ = first["registries"]
+        raise InputError(
+            f"{found.place('registries', name)}: registries is set for {name}, but not for {lacking[0]}",
+            hint="set it in group_vars/all.yml: for the whole cluster, or in one of the pools",
+        )
 
 
 def _build_settings(found: _RawInventory, master: str) -> Settings:

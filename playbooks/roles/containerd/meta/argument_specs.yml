@@ -19,3 +19,9 @@ argument_specs:
       registry_mirrors:
         type: dict
         description: URLs of the mirrors of each registry, in the order in which they are tried.
+      registries:
+        type: dict
+        description: The ca, username and password of each registry or mirror that needs them.
+      containerd_config:
+        type: dict
+        description: Further settings of config.toml, in the form of its version 2 or 3.

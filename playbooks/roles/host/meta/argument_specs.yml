@@ -15,3 +15,6 @@ argument_specs:
         type: list
         description: Further lines of the sysctl file.
         elements: str
+      worker_files:
+        type: dict
+        description: Further files by their path on the host, each a file of this machine or its src, mode and units.

@@ -1,0 +1,122 @@
+"""Read and check what a node's variables name on this machine: files, CAs, and passwords in the environment.
+
+Only the commands that write or compare a node's files need these inputs.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from scaler.errors import InputError
+from scaler.gateways.ansible import templates
+from scaler.model import worker_files
+from scaler.model.registries import CERTS_DIRECTORY
+
+if TYPE_CHECKING:
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.registries import RegistryAccess
+
+_MAX_BYTES = 1 << 20
+
+
+def read(cluster: Cluster, host: Host, *, master: bool = False) -> dict[str, Any]:
+    """Return the variables that complete ``variables_of`` for the worker's roles. They have passwords.
+
+    Raises InputError if an input is missing, or a variable contradicts scaler's own files.
+    """
+    variables: dict[str, Any] = cluster.variables_of(host, master=master)
+    if variables.get("containerd_config"):
+        render_containerd_config(cluster, host, master=master)
+    for path, file in variables.get("worker_files", {}).items():
+        if path in _own_paths(cluster, variables):
+            raise InputError(f"worker_files: scaler writes {path} itself", hint="delete it from worker_files")
+        _read_file(Path(file["src"]), f"worker_files: {path}")
+    return {"registries": read_registries(cluster, host, master=master)}
+
+
+def read_registries(cluster: Cluster, host: Host, *, master: bool = False) -> dict[str, dict[str, str]]:
+    """Return the registries of ``host`` with their passwords, and with the certificates of each CA as ``pem``."""
+    registries = {}
+    for name, access in cluster.registries_of(host, master=master).items():
+        entry = access.model_dump(exclude_none=True)
+        if access.ca:
+            entry["pem"] = _read_certificates(cluster.local_path(access.ca), f"registries: {name}: ca")
+        if access.username:
+            entry["password"] = _read_password(name, access)
+        registries[name] = entry
+    return registries
+
+
+def render_containerd_config(cluster: Cluster, host: Host, *, master: bool = False) -> str:
+    """Return the config.toml of ``host``; raises InputError if its ``containerd_config`` cannot be used."""
+    variables = cluster.settings.model_dump(mode="json", exclude_none=True) | cluster.variables_of(host, master=master)
+    return templates.render_as_role("containerd", "containerd/config.toml.j2", variables)
+
+
+def local_files(cluster: Cluster) -> list[Path]:
+    """Return the files on this machine that ``worker_files`` and ``registries`` name for any host."""
+    names: set[str] = set()
+    for host in cluster.hosts().values():
+        variables: dict[str, Any] = cluster.variables_of(host)
+        names.update(file["src"] for file in variables.get("worker_files", {}).values())
+        names.update(access.ca for access in cluster.registries_of(host).values() if access.ca)
+    return sorted({cluster.local_path(name) for name in names})
+
+
+def _own_paths(cluster: Cluster, variables: dict[str, Any]) -> set[str]:
+    """Return those of scaler's paths that depend on variables; the inventory's reader has refused the others."""
+    settings = cluster.settings
+    paths = {*settings.kube_apiserver_files, *settings.etcd_files}
+    paths.update(str(Path(settings.bin_dir, name)) for name in worker_files.PROGRAMS)
+    if settings.cni_plugins_version:
+        directory = variables.get("cni_bin_dir", templates.role_defaults("cluster")["cni_bin_dir"])
+        paths.update(str(Path(directory, name)) for name in worker_files.CNI_PLUGINS)
+    for name in variables.get("registry_mirrors", settings.registry_mirrors):
+        paths.add(f"{CERTS_DIRECTORY}/{name}/hosts.toml")
+    for name, access in variables.get("registries", {}).items():
+        if "ca" in access:
+            paths.add(f"{CERTS_DIRECTORY}/{name}/ca.crt")
+    return paths
+
+
+def _read_password(registry: str, access: RegistryAccess) -> str:
+    variable = access.password_variable
+    if access.password and not variable:
+        return access.password.get_secret_value()
+    if not os.environ.get(variable):
+        raise InputError(
+            f"registries: {registry}: the environment variable {variable} with its password is not set",
+            hint="set it, or put the password into the inventory with ansible-vault encrypt_string",
+        )
+    return os.environ[variable]
+
+
+def _read_certificates(path: Path, where: str) -> str:
+    """Return only the certificates of a file, as PEM: without a private key or a byte order mark."""
+    content = _read_file(path, where)
+    try:
+        if b"-----BEGIN" in content:
+            certificates = x509.load_pem_x509_certificates(content)
+        else:
+            certificates = [x509.load_der_x509_certificate(content)]
+    except ValueError as error:
+        raise InputError(f"{where}: {path} has no certificate", hint="save the CA's certificate as PEM") from error
+    return "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates)
+
+
+def _read_file(path: Path, where: str) -> bytes:
+    try:
+        if not path.is_file():
+            raise InputError(f"{where}: {path} is missing or not a file", hint="correct the path in the inventory")
+        if path.stat().st_size > _MAX_BYTES:
+            raise InputError(
+                f"{where}: {path} is larger than 1 MiB", hint="install large files with the hosts' image or a hook"
+            )
+        return path.read_bytes()
+    except OSError as error:
+        raise InputError(f"{where}: {path}: {error.strerror}", hint="make it readable for this user") from error
