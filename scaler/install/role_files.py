@@ -16,6 +16,7 @@ import jinja2
 from scaler import assets
 from scaler.errors import InputError
 from scaler.gateways.local import safe_yaml
+from scaler.install import workers
 from scaler.install.role_variables import RoleVariables
 from scaler.model import node_features, profiles
 
@@ -125,9 +126,7 @@ def render(cluster: Cluster, host: Host, bundle: BundleName, own_variables: Mapp
 @cache
 def roles_of(bundle: BundleName) -> tuple[str, ...]:
     """Return the roles with files in ``bundle``, in the order of its playbook."""
-    (play,) = safe_yaml.read(assets.PLAYBOOKS / f"{bundle}_install.yml")
-    imports = [task.get("ansible.builtin.import_role") for task in play["tasks"]]
-    return tuple(role["name"] for role in imports if role and role["name"] != "cluster")
+    return tuple(workers.roles_of(f"{bundle}_install.yml"))
 
 
 @cache

@@ -12,6 +12,9 @@ from scaler.model.etcd import NOSPACE
 from scaler.model.holder import Holder
 from scaler.model.pod_addresses import SharedAddress
 from scaler.model.power import PowerReading
+from scaler.model.summaries import host_list, shown
+
+APPLY_ADVICE = "see what would change: scaler apply --plan"
 
 
 class Unknown(Value):
@@ -132,6 +135,7 @@ class BackendSnapshot(AliasedValue):
     name: str
     up: bool
     reason: str = Field(default="", validation_alias="told", serialization_alias="told")
+    disabled: bool = Field(default=False, exclude=True)
     no_answer: bool = Field(default=False, exclude=True)
 
 
@@ -260,6 +264,33 @@ class Behind(Value):
     next: str
 
 
+class NodeSettings(Value):
+    """The nodes that differ from the inventory; those ``not_compared`` have no record of their settings."""
+
+    outdated: tuple[str, ...] = ()
+    not_compared: tuple[str, ...] = ()
+    other_labels_or_taints: tuple[str, ...] = ()
+
+    @property
+    def outdated_message(self) -> str:
+        """The sentence about the ``outdated`` nodes; empty if there are none."""
+        return _about(self.outdated, "the settings of {} are older than the inventory or scaler's templates")
+
+    @property
+    def not_compared_message(self) -> str:
+        """The sentence about the nodes that are ``not_compared``; empty if there are none."""
+        return _about(self.not_compared, "the settings of {} are not compared with the inventory yet")
+
+    @property
+    def labels_message(self) -> str:
+        """The sentence about the nodes with ``other_labels_or_taints``; empty if there are none."""
+        return _about(self.other_labels_or_taints, "the labels or taints of {} differ from the inventory")
+
+
+def _about(names: tuple[str, ...], sentence: str) -> str:
+    return sentence.format(shown(host_list(names))) if names else ""
+
+
 class ReturnedHost(Value):
     """A host that a restore has fenced, and the ``components`` of the old control plane that run there again."""
 
@@ -316,9 +347,12 @@ class Status(AliasedValue):
     cni_etcd_list: EtcdListMismatch | None = Field(default=None, exclude_if=lambda value: value is None)
     returned: tuple[ReturnedHost, ...] = Field(default=(), exclude_if=lambda hosts: not hosts)
     behind: Behind | None = None
+    settings: NodeSettings | None = None
     missing_nodes: tuple[str, ...] = ()
     foreign_nodes: tuple[str, ...] = ()
     runs: tuple[RunSnapshot, ...] = ()
+    # The newest of ``runs`` that may have disabled a master in the load balancers.
+    disabling_run: RunSnapshot | None = Field(default=None, exclude=True)
     lock: Holder | None = None
     lease: LeaseSnapshot | None = None
     unknown: tuple[Unknown, ...] = ()

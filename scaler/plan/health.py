@@ -11,7 +11,7 @@ from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.etcd import NOSPACE
 from scaler.model.state import MASTER_ROLES, Meta, Node
-from scaler.model.status import MemberState
+from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.quorum import quorum, tolerance
 
@@ -50,9 +50,10 @@ class Problem(Value):
 
 
 def problems(status: Status) -> tuple[Problem, ...]:
-    """Return every problem, with warnings last. Certificates and hosts come first: they cause other problems."""
+    """Return every problem, with warnings last. Unfinished runs, certificates and hosts come first, as causes."""
     down = {each.down_host for each in status.unknown}
     found = [
+        *_runs(status),
         *_certificates(status),
         *(_unread_host(each) for each in status.unknown if each.host),
         *_returned(status),
@@ -61,8 +62,9 @@ def problems(status: Status) -> tuple[Problem, ...]:
         *_balancers(status, down),
         *_nodes(status),
         *_shared_addresses(status),
-        *_runs(status),
+        *_lease(status),
         *_inventory(status),
+        *_settings(status),
         *_services(status),
         *_membership(status),
         *_clients(status),
@@ -212,7 +214,7 @@ def _if_endpoint_down(status: Status) -> str:
 
 def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
     for balancer in status.balancers:
-        yield from _balancer(balancer, {master.name for master in status.masters}, down)
+        yield from _balancer(status, balancer, down)
     known = [b for b in status.balancers if b.vip is not None]
     holders = [b.name for b in known if b.vip]
     if status.vip and len(holders) > 1:
@@ -226,16 +228,19 @@ def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
         )
 
 
-def _balancer(balancer: BalancerSnapshot, masters: set[str], down: Collection[str]) -> Iterator[Problem]:
+def _balancer(status: Status, balancer: BalancerSnapshot, down: Collection[str]) -> Iterator[Problem]:
     if balancer.backends is None:
         return
+    masters = {master.name for master in status.masters}
+    disabled = [backend.name for backend in balancer.backends if backend.disabled and backend.name in masters]
     if not any(backend.up for backend in balancer.backends):
         why = ", ".join(f"{b.name} ({b.reason})" if b.reason else b.name for b in balancer.backends)
         silent = balancer.backends and all(backend.no_answer for backend in balancer.backends)
         state = "gets no answer from any master" if silent else "has no master that is up"
+        advice = f"check that the API servers are ready, and that {balancer.name} reaches their port 6443"
         yield Problem(
             message=f"load balancer {balancer.name} {state}{': ' if why else ''}{why}",
-            next=f"check that the API servers are ready, and that {balancer.name} reaches their port 6443",
+            next=_if_disabled(status, disabled[0]) if disabled else advice,
         )
         return
     for backend in balancer.backends:
@@ -243,11 +248,24 @@ def _balancer(balancer: BalancerSnapshot, masters: set[str], down: Collection[st
         if not backend.up and backend.name in masters:
             why = f": {backend.reason}" if backend.reason else ""
             state = "gives no answer" if backend.no_answer else "is down"
+            advice = f"check that {backend.name} is ready, and that {balancer.name} reaches its port 6443"
+            if backend.disabled:
+                state = "is disabled"
+                why = ", and gets no new connections"
+                advice = _if_disabled(status, backend.name)
             yield Problem(
                 message=f"load balancer {balancer.name}: {backend.name} {state}{why}",
-                next=f"check that {backend.name} is ready, and that {balancer.name} reaches its port 6443",
+                next=advice,
                 down_host=backend.name if backend.name in down else "",
             )
+
+
+def _if_disabled(status: Status, master: str) -> str:
+    """Return the next step for a master that is disabled in a load balancer."""
+    if run := status.disabling_run:
+        then = "wait until it ends" if run.running else run.next
+        return f"run {run.run} disables each master while it changes it, and has not finished; {then}"
+    return f"if it needs no more maintenance, enable it: scaler add-master {master}"
 
 
 def _nodes(status: Status) -> Iterator[Problem]:
@@ -381,13 +399,14 @@ def _requests(node: NodeSnapshot) -> Iterator[Problem]:
 def _inventory(status: Status) -> Iterator[Problem]:
     masters, foreign = {master.name for master in status.masters}, set(status.foreign_nodes)
     for name in status.missing_nodes:
-        of_master = f"scaler add-master {name}, or remove it: scaler remove-master {name}"
+        role = "master" if name in masters else "node"
         yield Problem(
             node=name,
             kind="missing",
             reason="master" * (name in masters),
             message=f"{name} is in the inventory, and there is no such Node",
-            next=of_master if name in masters else f"scaler add-node {name}, or remove it: scaler remove-node {name}",
+            next=f"scaler add-{role} {name}, or add all missing hosts: scaler apply --plan; "
+            f"or remove it: scaler remove-{role} {name}",
         )
     for node in status.nodes or ():
         if node.name in foreign and not node.deleting:
@@ -432,6 +451,12 @@ def _if_cordoned(status: Status, node: NodeSnapshot) -> str:
     return f"{when if node.leaving else 'if it needs no more maintenance'}: scaler kubectl -- uncordon {node.name}"
 
 
+def _settings(status: Status) -> Iterator[Problem]:
+    if status.settings:
+        for message in filter(None, (status.settings.outdated_message, status.settings.labels_message)):
+            yield Problem(message=message, next=APPLY_ADVICE, warning=True)
+
+
 def _services(status: Status) -> Iterator[Problem]:
     if status.behind and status.behind.dns:
         yield Problem(message=f"CoreDNS is behind: {status.behind.dns}", next=status.behind.next, warning=True)
@@ -468,6 +493,8 @@ def _services(status: Status) -> Iterator[Problem]:
 def _membership(status: Status) -> Iterator[Problem]:
     for difference in status.differences:
         otherwise = "finish an unfinished run (scaler runs list), or correct the inventory or the cluster"
+        if any(master.name in status.missing_nodes for master in status.masters):
+            otherwise += "; to add the hosts that only the inventory has: scaler apply --plan"
         yield Problem(
             message=f"control-plane membership is inconsistent: {difference}",
             next=status.repairs.get(difference, otherwise),
@@ -524,6 +551,9 @@ def _runs(status: Status) -> Iterator[Problem]:
                 message=f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
                 next=f"scaler runs show {run.run}; then {run.next}",
             )
+
+
+def _lease(status: Status) -> Iterator[Problem]:
     if status.lease is not None and status.lease.holder and status.lease.expired(status.at):
         yield Problem(
             message=f"Lease kube-system/scaler of {status.lease.holder} is expired and was not released",

@@ -84,7 +84,8 @@ def test_both_are_ready_and_take_pods(joined: Joined) -> None:
     for name in ("n1", "n2"):
         assert "Ready" in [c["type"] for c in nodes[name]["status"]["conditions"] if c["status"] == "True"]
         assert "unschedulable" not in nodes[name]["spec"]
-        assert not any("scaler" in key for key in nodes[name]["metadata"]["annotations"])
+        of_scaler = {key for key in nodes[name]["metadata"]["annotations"] if "scaler" in key}
+        assert of_scaler - {"scaler.dev/from-inventory"} == {"scaler.dev/settings"}
 
 
 def test_every_node_has_the_way_to_the_pods_of_every_other(joined: Joined) -> None:

@@ -173,7 +173,8 @@ def test_a_budget_that_allows_nothing_stops_the_removal_and_the_node_is_uncordon
     assert "PodDisruptionBudget default/db (2 healthy, 2 wanted) does not let default/db-0 go" in why
     node = cluster.nodes()[name]
     assert "unschedulable" not in node["spec"]
-    assert not any("scaler" in key for key in node["metadata"]["annotations"])
+    of_scaler = {key for key in node["metadata"]["annotations"] if "scaler" in key}
+    assert of_scaler <= {"scaler.dev/from-inventory", "scaler.dev/settings"}
     assert cluster.processes(name) == before
 
 

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
     from scaler.model.inventory import Cluster
-    from scaler.model.status import EtcdSnapshot, NodeSnapshot
+    from scaler.model.status import EtcdSnapshot, NodeSnapshot, RunSnapshot
 
 # The search for clients of single masters finds only warnings, so it ends this long after the start.
 _CLIENTS_SECONDS = 10.0
@@ -174,6 +174,7 @@ def _combine(
     table = _membership(cluster, snapshots, balancers, nodes)
     resolved = {} if isinstance(results["dns"], ScalerError) else results["dns"]
     runs = history.runs(cluster.name)
+    open_runs = history.summarize(runs)
     return Status(
         cluster=cluster.name,
         at=session.clock.now(),
@@ -192,6 +193,7 @@ def _combine(
         proxy=_proxies(snapshots),
         hosts={name: snapshot.ssh_error for name, snapshot in snapshots.items()},
         nodes=nodes,
+        settings=api.settings,
         shared_addresses=api.shared_addresses,
         pods_truncated=api.pods_truncated,
         masters=tuple(masters),
@@ -210,11 +212,26 @@ def _combine(
         missing_nodes=tuple(sorted(listed - registered)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(registered - listed - {host.name for host in cluster.masters})),
         not_moved=() if all(node.ready for node in nodes or ()) else left_out_hosts(cluster, runs),
-        runs=history.summarize(runs),
+        runs=open_runs,
+        disabling_run=_find_disabling_run(cluster, runs, open_runs),
         lock=lock.inspect(cluster.name),
         lease=None if system is None else lease.summary(system),
         unknown=tuple(unknown),
     )
+
+
+def _find_disabling_run(
+    cluster: Cluster, runs: Sequence[history.Run], open_runs: Sequence[RunSnapshot]
+) -> RunSnapshot | None:
+    """Return the newest of ``open_runs`` that changes a master, and so may have disabled it in the load balancers."""
+    masters = {master.name for master in cluster.masters}
+    plans = {run.name: run.plan for run in runs}
+    for run in reversed(open_runs):
+        plan = plans[run.run]
+        restarts_masters = plan is not None and plan.has_step("disables-backend", "restarts-api-servers")
+        if restarts_masters or masters.intersection(run.hosts):
+            return run
+    return None
 
 
 def _unknown(what: str, error: ScalerError, *, host: str = "", down_host: str = "") -> Unknown:
@@ -237,7 +254,9 @@ def _balancer(
         return BalancerSnapshot(name=balancer.name, why=serving.message, vip=held)
     names = {master.address: master.name for master in cluster.masters}
     backends = [
-        BackendSnapshot(name=names.get(b.address, b.address), up=b.up, reason=b.reason, no_answer=b.no_answer)
+        BackendSnapshot(
+            name=names.get(b.address, b.address), up=b.up, reason=b.reason, no_answer=b.no_answer, disabled=b.disabled
+        )
         for b in serving
     ]
     return BalancerSnapshot(name=balancer.name, backends=tuple(backends), vip=held)

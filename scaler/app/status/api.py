@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.app import pod_addresses
 from scaler.app.control_plane.endpoint import lost_owner
+from scaler.app.status import settings as status_settings
 from scaler.drivers import cni
 from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
@@ -15,7 +16,7 @@ from scaler.gateways.kube.transport import UntrustedServerError
 from scaler.gateways.parallel import Threads, catch_error, run_each
 from scaler.install.node_cidrs import are_from_node_cidrs
 from scaler.model.pod_addresses import AddressedPod, SharedAddress, find_shared
-from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
+from scaler.model.status import DnsOnOneNode, DnsSnapshot, MasterSnapshot, NodeSettings, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.host_identity import LEAVING_ANNOTATION
@@ -48,6 +49,7 @@ class ApiSnapshot:
     masters: dict[str, MasterSnapshot] = field(default_factory=dict)
     version: str = ""
     nodes: tuple[NodeSnapshot, ...] | ScalerError | None = None
+    settings: NodeSettings | None = None
     system: list[dict[str, Any]] | ScalerError | None = None
     dns_on_one_node: DnsOnOneNode | None = None
     network: Network | ScalerError | None = None
@@ -115,6 +117,7 @@ def inspect(session: Session, snapshot: ApiSnapshot, fenced_hosts: Sequence[Host
         _node(node, hosts.get(node.name), pending.get(node.name, Waiting()), strays.get(node.name, {}))
         for node in found
     )
+    snapshot.settings = status_settings.compare(cluster, found)
 
 
 def _find_strays(

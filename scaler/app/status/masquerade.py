@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler import assets
 from scaler.model.node_features import MASQUERADE
-from scaler.model.status import MissingMasquerade
+from scaler.model.status import APPLY_ADVICE, MissingMasquerade
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -20,11 +19,10 @@ def find_missing(settings: Settings, running: Mapping[str, Running]) -> MissingM
     lacking = ", ".join(name for name, each in running.items() if each.features.get(MASQUERADE) is False)
     if not lacking or settings.cni != "routed" or settings.adopted or settings.cni_masquerade is False:
         return None
-    playbook = f"run pod_routes.yml as in {assets.page('reference/cni.md')}"
     if settings.cni_masquerade:
-        return MissingMasquerade(message=f"the inventory's masquerading is not applied on {lacking}", next=playbook)
+        return MissingMasquerade(message=f"the inventory's masquerading is not applied on {lacking}", next=APPLY_ADVICE)
     return MissingMasquerade(
         message=f"pods may reach nothing outside the cluster: their traffic is not masqueraded on {lacking}",
-        next=f"set {MASQUERADE}: true in the inventory, and {playbook}; "
+        next=f"set {MASQUERADE}: true in the inventory, and {APPLY_ADVICE}; "
         f"or, if your routers know {settings.pod_cidr}, set {MASQUERADE}: false",
     )

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, dns_spread, preflight
+from scaler.app.workers import outdated_settings
 from scaler.app.workers.examination import Examination, examine
 from scaler.errors import PreflightError
 from scaler.gateways import kube
@@ -97,6 +98,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
         rejoins=rejoins,
     )
     plan = dns_spread.add_to_join_plan(session, plan)
+    plan = outdated_settings.add_to_plan(session, state, plan)
     plan = file_sources.add_to_plan(session.cluster, state, plan)
     plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
     saved_labels_and_taints = kept_marks.read(session.kube, joining)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler import preflight
 from scaler.app.leaving_hosts import SilentHostError
 from scaler.app.workers import add as add_node
-from scaler.app.workers import failed_joins, next_spare
+from scaler.app.workers import failed_joins, next_spare, outdated_settings
 from scaler.app.workers import remove as remove_node
 from scaler.app.workers.candidates import excluded_after, next_spares
 from scaler.app.workers.examination import Examination, examine
@@ -101,7 +101,7 @@ def prepare(
             # scale has no option --dead.
             e.hint = f"bring {e.name} back, or if it is permanently lost: scaler remove-node {e.name} --dead"
             raise
-    return Plan(
+    empty_plan = Plan(
         change="add-node",
         cluster=cluster.name,
         hosts=(),
@@ -109,6 +109,7 @@ def prepare(
         warnings=_missing_node_warnings(cluster, state, pool),
         sizing=sizing,
     )
+    return outdated_settings.add_to_plan(session, state, empty_plan)
 
 
 def find_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:

@@ -12,7 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from scaler.cli.output.hints import add_cluster_option
-from scaler.model.status import MemberState
+from scaler.model.status import APPLY_ADVICE, MemberState
 from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.health import FULL, URGENT, WARN, Problem, group_by_cause
 from scaler.plan.quorum import quorum
@@ -210,6 +210,8 @@ def _backends(balancer: BalancerSnapshot) -> Text:
     cell = Text()
     for backend in balancer.backends:
         state = "up" if backend.up else "no answer" if backend.no_answer else "down"
+        if backend.disabled:
+            state = "disabled"
         cell.append(f"{backend.name} {state}  ", GOOD if backend.up else BAD)
     return cell if balancer.backends else Text("none", BAD)
 
@@ -227,6 +229,9 @@ def _lines(status: Status) -> Iterator[Text]:
         yield _line("kube-system", ", ".join(f"{w.name} {w.ready}/{w.wanted}" for w in status.workloads))
     yield _certificates(status)
     yield from _worker_certificates(status)
+    if status.settings and status.settings.not_compared:
+        names = shown(host_list(status.settings.not_compared))
+        yield _line("settings", add_cluster_option(f"not compared yet on {names}; {APPLY_ADVICE}"))
     if status.power:
         by_state = {
             state: [name for name, each in status.power.items() if each.state == state]

@@ -22,6 +22,8 @@ class Backend(NamedTuple):
     reason: str = ""
     # scaler's own probe got no HTTP response, for example after a timeout.
     no_answer: bool = False
+    # A command to the load balancer took it out of service, not a health check.
+    disabled: bool = False
 
 
 class Balancer(NamedTuple):

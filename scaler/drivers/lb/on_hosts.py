@@ -146,7 +146,9 @@ class WithSocket(OnHosts):
     def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers of the running process; one is up when its own check of /readyz has passed."""
         servers = haproxy.servers(clients.ssh, host_of(balancer), self.socket)
-        return tuple(Backend(_address(each), up=each.up, reason=each.status) for each in servers)
+        return tuple(
+            Backend(_address(each), up=each.up, reason=each.status, disabled=each.disabled) for each in servers
+        )
 
     def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Drain the master: its connections stay, and new ones go to the others."""

@@ -34,6 +34,11 @@ class Server(NamedTuple):
     up: bool
     status: str
 
+    @property
+    def disabled(self) -> bool:
+        """Whether a command on the admin socket took the server out of service."""
+        return self.status.startswith(("DRAIN", "MAINT"))
+
 
 def servers(ssh: Ssh, host: Host, socket: str) -> tuple[Server, ...]:
     """Return the servers of the backend ``masters``, as the running process reports them."""

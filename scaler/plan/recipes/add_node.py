@@ -250,4 +250,7 @@ def _label_and_taint_warnings(cluster: Cluster, state: ClusterState, unlisted: I
         wanted_labels_and_taints = cluster.carried_by(host)
         missing = wanted_labels_and_taints.missing(node)
         if missing:
-            yield f"{host.name} is a node already and is left as it is: it has no {', no '.join(missing)}"
+            yield (
+                f"{host.name} is a node already and is left as it is: it has no {', no '.join(missing)}; "
+                "to set the labels and taints afterwards: scaler apply --plan"
+            )

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.local.files import sha256
 from scaler.gateways.ssh import on_each
+from scaler.install import settings_record
 from scaler.install.installer import node_installer
 from scaler.steps import send_ahead
-from scaler.steps.base import run_playbook
+from scaler.steps.base import hosts_except, run_playbook
 from scaler.steps.workers.issue_credentials import delete_token_or_warn
 from scaler.steps.workers.network import pod_networks
 
@@ -61,6 +62,7 @@ class InstallNode:
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.
             delete_token_or_warn(context, name)
+        _record_settings(context, hosts_except(hosts, failures))
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -71,6 +73,29 @@ class InstallNode:
         variables = {host.name: {"scaler_pod_networks": pod_networks(context)}}
         if failures := run_playbook(context, REMOVAL, "workers", [host], variables):
             raise StepError(f"{host.name} could not be cleaned: {failures[host.name]}")
+
+
+def _record_settings(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Annotate the Nodes of the ``hosts`` that got all their files from the inventory in this run."""
+    if context.cluster.settings.adopted:
+        return
+    names_by_digest: dict[str, list[str]] = {}
+    try:
+        for host in hosts:
+            if not _keeps_control_plane(context, host):
+                digest = settings_record.digest(context.cluster, host, master=context.is_master(host))
+                names_by_digest.setdefault(digest, []).append(host.name)
+        for digest, names in names_by_digest.items():
+            context.kube.annotate(names, {settings_record.ANNOTATION: digest})
+    except ScalerError as error:
+        context.warn(f"cannot record the settings of the new nodes: {error.message}; to record them: scaler apply")
+
+
+def _keeps_control_plane(context: StepContext, host: Host) -> bool:
+    """Return whether ``host`` was a master before this run, so that its control plane may have older files."""
+    if context.plan.creates_cluster:
+        return _was_installed_before(context, host)
+    return any(master.name == host.name for master in context.cluster.masters)
 
 
 def _was_installed_before(context: StepContext, host: Host) -> bool:

@@ -61,7 +61,7 @@ def test_the_plan_warns_if_no_running_node_can_be_read(tmp_path: Path) -> None:
     ("given", "on_master", "advice"),
     [
         (None, False, naming("cni_masquerade: true", "cni_masquerade: false")),
-        (True, False, naming("pod_routes.yml")),
+        (True, False, naming("scaler apply --plan")),
         (False, False, None),
         (None, True, None),
     ],

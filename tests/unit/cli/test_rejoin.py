@@ -80,7 +80,9 @@ def test_what_was_there_before_outlasts_the_join(plane: WholeCluster, end: str, 
         assert invoke_cli(*(("runs", "resume") if run else ("add-node", "w4")), "--yes").exit_code == 9
     assert "kubelet.service" in plane.fakes.playbooks.hosts["w4"].units
     assert ("w4" in plane.kube.of("Node")) is has_node
-    assert not has_node or not (node(plane)["spec"].get("unschedulable") or node(plane)["metadata"].get("annotations"))
+    if has_node:
+        assert not node(plane)["spec"].get("unschedulable")
+        assert node(plane)["metadata"]["annotations"].keys() <= {"scaler.dev/settings", "scaler.dev/from-inventory"}
 
 
 def test_a_repair_keeps_the_cordon_of_an_operator_and_restarts_only_the_agent_of_the_cni(plane: WholeCluster) -> None:

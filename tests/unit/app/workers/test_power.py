@@ -83,7 +83,7 @@ def test_a_failing_bmc_refuses_only_a_host_that_does_not_answer(site: Site) -> N
     assert (code, data["error"]) == (4, naming("s1", 401))
     site.servers["s1"].switch(on=True)
     code, data = scaler("add-node s1 --yes")
-    assert (code, data["plan"]["warnings"]) == (0, [naming("s1", 401)])
+    assert (code, data["plan"]["warnings"]) == (0, [naming("not compared"), naming("s1", 401)])
 
 
 @pytest.mark.parametrize(("standby_power", "shut_down"), [("off", ["n1"]), ("on", [])])

@@ -1,0 +1,50 @@
+"""Find the nodes that have other settings than the inventory, from their annotations; no host is contacted."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.install import settings_record
+from scaler.model.status import APPLY_ADVICE, NodeSettings
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster
+    from scaler.model.state import ClusterState, Node
+    from scaler.plan.plan import Plan
+
+
+def compare(cluster: Cluster, nodes: Iterable[Node]) -> NodeSettings:
+    """Compare the record of each master and worker among ``nodes`` with the inventory."""
+    if cluster.settings.adopted:
+        return NodeSettings()
+    wanted = settings_record.digests(cluster, cluster.workers, master=False)
+    wanted |= settings_record.digests(cluster, cluster.masters, master=True)
+    outdated = []
+    not_compared = []
+    for node in nodes:
+        if node.name not in wanted or not is_established(node):
+            continue
+        recorded = node.metadata.annotations.get(settings_record.ANNOTATION, "")
+        if not recorded.startswith(settings_record.PREFIX):
+            not_compared.append(node.name)
+        elif recorded != wanted[node.name]:
+            outdated.append(node.name)
+    return NodeSettings(outdated=tuple(outdated), not_compared=tuple(not_compared))
+
+
+def is_established(node: Node) -> bool:
+    """Return whether ``node`` has finished its join, and is not being deleted."""
+    return RUN_ANNOTATION not in node.metadata.annotations and not node.metadata.deleted
+
+
+def add_to_plan(session: Session, state: ClusterState, plan: Plan) -> Plan:
+    """Return ``plan`` with warnings about the settings of the nodes that it does not change."""
+    changing = {host.name for host in plan.hosts}
+    settings = compare(session.cluster, (node for node in state.nodes if node.name not in changing))
+    messages = filter(None, (settings.outdated_message, settings.not_compared_message))
+    warnings = [f"{message}; {APPLY_ADVICE}" for message in messages]
+    return plan.model_copy(update={"warnings": (*warnings, *plan.warnings)})
