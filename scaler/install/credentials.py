@@ -110,6 +110,15 @@ def extra_sans(cluster: Cluster, flag: str) -> tuple[str, ...]:
     return settings.kube_apiserver_cert_sans if flag == "--tls-cert-file" else settings.etcd_cert_sans
 
 
+def extra_sans_by_path(settings: Settings) -> dict[str, tuple[str, ...]]:
+    """Return the inventory's extra SANs for each serving certificate that scaler's roles install."""
+    return {
+        "/etc/kubernetes/pki/apiserver.crt": settings.kube_apiserver_cert_sans,
+        "/etc/etcd/pki/server.crt": settings.etcd_cert_sans,
+        "/etc/etcd/pki/peer.crt": settings.etcd_cert_sans,
+    }
+
+
 def _with_names(subject: CertificateSubject, names: Iterable[str]) -> CertificateSubject:
     everything = dict.fromkeys((*subject.dns, *subject.addresses, *names))
     addresses = tuple(filter(is_address, everything))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import re
 from collections import Counter
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model import backend_lines
@@ -52,6 +53,12 @@ def keep_edits(edited: str, last: str | None, new: str, members: str = "") -> st
     return text if added and removed else None
 
 
+def may_overwrite(path: str, overwrite_files: object) -> bool:
+    """Return whether the variable ``overwrite_files``, a list or a text with commas, has a pattern for ``path``."""
+    patterns = overwrite_files if isinstance(overwrite_files, list) else str(overwrite_files or "").split(",")
+    return any(fnmatchcase(path, str(pattern)) for pattern in patterns)
+
+
 def difference(old: str, new: str, old_title: str, new_title: str) -> str:
     """Return the lines that differ, without values that may be secrets."""
     lines = [[line.rstrip("\r") for line in text.split("\n")] for text in (old, new)]
@@ -85,6 +92,13 @@ def priority(text: str) -> int:
     instance = _INSTANCE.search(text)
     found = _PRIORITY.search(instance[0]) if instance else None
     return int(found[2]) if found else 0
+
+
+def vrrp_setting(text: str, keyword: str) -> str:
+    """Return a setting of scaler's VRRP instance, like its interface; empty if the configuration lacks it."""
+    instance = _INSTANCE.search(text)
+    found = re.search(rf"(?m)^[ \t]*{keyword}[ \t]+(\S+)", instance[0]) if instance else None
+    return found[1] if found else ""
 
 
 def with_priority_for(text: str, vip: str, value: int) -> str | None:

@@ -20,6 +20,8 @@ class FileChange(Value):
     group: ServiceGroup
     action: Literal["create", "change", "delete"]
     lines: tuple[str, ...] = ()
+    # A short and slow hash of the user's file that is copied, so that --expect notices another content.
+    fingerprint: str = ""
 
 
 class HostChange(Value):
@@ -28,6 +30,8 @@ class HostChange(Value):
     files: tuple[FileChange, ...] = ()
     # Each group that changes, or that an earlier run has not finished, with the units to restart or reload, in order.
     restarts: dict[ServiceGroup, tuple[str, ...]] = Field(default={})
+    # The groups whose new settings an earlier run has written, but not verified.
+    unfinished: tuple[ServiceGroup, ...] = ()
     # The variables of the roles that the host's installation chose, like its pod CIDR.
     own_variables: dict[str, JsonValue] = Field(default={})
     # Why the node is drained; empty if its pods can keep running.
@@ -41,3 +45,5 @@ class SettingsChange(Value):
 
     hosts: dict[NodeName, HostChange] = Field(default={})
     max_unavailable: int = Field(default=1, ge=1)
+    # The digest of its settings that each Node gets as an annotation.
+    annotations: dict[NodeName, str] = Field(default={})

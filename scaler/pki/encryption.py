@@ -36,6 +36,16 @@ class _Rule(ApiObject):
     def applies_to(self, resource: str) -> bool:
         return not resource or not {resource, "*.", "*.*"}.isdisjoint(self.resources)
 
+    def titled_keys(self) -> list[tuple[str, bytes]]:
+        keys = []
+        for entry in self.providers:
+            for kind, given in entry.items():
+                provider = given or _Provider()
+                keys += [(f"the {kind} key {key.name}", key.secret) for key in provider.keys]
+                if not provider.keys:
+                    keys.append((f"{kind} {provider.name}".strip(), b""))
+        return keys
+
 
 class EncryptionConfiguration(ApiObject):
     """The file of --encryption-provider-config; without rules, objects are stored in plain text."""
@@ -52,6 +62,31 @@ class EncryptionConfiguration(ApiObject):
                 if stored.provider in entry and _has_key(entry[stored.provider] or _Provider(), stored):
                     return True
         return False
+
+    def lacking_keys(self, other: EncryptionConfiguration, *, only_first: bool = False) -> list[str]:
+        """Describe the keys of ``other`` that this configuration lacks; ``only_first`` are those that it writes with."""
+        resources: set[str] = set()
+        for rule in (*self.rules, *other.rules):
+            resources.update(rule.resources)
+        lacking = []
+        for resource in sorted(resources):
+            keys = other.keys_for(resource)
+            for title, secret in keys[:1] if only_first else keys:
+                if (title, secret) not in self.keys_for(resource):
+                    lacking.append(f"{title} for {resource}")
+        return lacking
+
+    def keys_for(self, resource: str) -> list[tuple[str, bytes]]:
+        """Return the title and the secret of each key that reads ``resource``; the first one also writes it."""
+        # A rule for the resource itself takes precedence over that for its API group, and that over the one for all.
+        for pattern in (resource, f"*.{resource.partition('.')[2]}", "*.*"):
+            keys = []
+            for rule in self.rules:
+                if pattern in rule.resources:
+                    keys += rule.titled_keys()
+            if keys:
+                return keys
+        return [(IDENTITY, b"")]
 
 
 def _has_key(provider: _Provider, stored: Encryption) -> bool:

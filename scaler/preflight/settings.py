@@ -10,7 +10,9 @@ from scaler.model.profiles import KUBELET_KUBECONFIGS
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
+
+    from scaler.model.inventory import Cluster, Host
 
 _KUBELET = "/var/lib/kubelet"
 _ALL_ADDRESSES = ("0.0.0.0", "::")  # noqa: S104 - nothing listens here
@@ -68,6 +70,20 @@ def _check(subject: NewHost) -> Iterator[Violation]:
             yield Violation(f"{variable} is ignored: scaler reads it from the cluster", _BY_HAND, warning=True)
 
 
+def check_running(cluster: Cluster, host: Host, services: Collection[str]) -> Iterator[Violation]:
+    """Yield the contradictions in the settings of an installed ``host``, which runs ``services``."""
+    own_settings = {
+        **(_of_node(cluster, host) if "kubelet" in services else {}),
+        **(_of_master(cluster, host) if "kube-apiserver" in services else {}),
+        **({"etcd_config": _of_member(host)} if "etcd" in services else {}),
+    }
+    variables = cluster.variables_of(host)
+    for variable, own in own_settings.items():
+        given = variables.get(variable)
+        if isinstance(given, dict):
+            yield from _contradictions(variable, given, own)
+
+
 def _contradictions(variable: str, given: dict[str, Any], own: dict[str, _Own]) -> Iterator[Violation]:
     for written, value in given.items():
         # Kubernetes' programs take an underscore in a flag for a hyphen.
@@ -95,17 +111,18 @@ def _shown(value: object) -> str:
 def _own_settings(subject: NewHost) -> dict[str, dict[str, _Own]]:
     """Return the settings that scaler relies on, by the variable that could override them on this host."""
     return {
-        **(_of_node(subject) if subject.is_node else {}),
-        **(_of_master(subject) if subject.becomes == "masters" else {}),
-        **({"etcd_config": _of_member(subject)} if subject.has_member else {}),
+        **(_of_node(subject.cluster, subject.host) if subject.is_node else {}),
+        **(_of_master(subject.cluster, subject.host) if subject.becomes == "masters" else {}),
+        **({"etcd_config": _of_member(subject.host)} if subject.has_member else {}),
     }
 
 
-def _of_node(subject: NewHost) -> dict[str, dict[str, _Own]]:
-    host, settings = subject.host, subject.cluster.settings
+def _of_node(cluster: Cluster, host: Host) -> dict[str, dict[str, _Own]]:
+    settings = cluster.settings
+    cgroup_driver = cluster.variables_of(host).get("cgroup_driver", settings.cgroup_driver)
     name = _Own((host.name,), "k8s_nodename for the host")
     domain = _Own((settings.cluster_domain,), "cluster_domain")
-    driver = _Own((subject.cgroup_driver,), "cgroup_driver, which containerd gets too")
+    driver = _Own((cgroup_driver,), "cgroup_driver, which containerd gets too")
     mode = {"mode": _Own((settings.kube_proxy_mode,), "kube_proxy_mode")} if settings.kube_proxy_mode else {}
     return {
         "kubelet_extra_args": {
@@ -128,8 +145,9 @@ def _of_node(subject: NewHost) -> dict[str, dict[str, _Own]]:
     }
 
 
-def _of_master(subject: NewHost) -> dict[str, dict[str, _Own]]:
-    address, settings = subject.host.address, subject.cluster.settings
+def _of_master(cluster: Cluster, host: Host) -> dict[str, dict[str, _Own]]:
+    address = host.address
+    settings = cluster.settings
     services = _Own((settings.service_cidr,), "service_cidr", in_list=True)
     pod_cidrs = {
         "allocate-node-cidrs": _Own((True,)),
@@ -159,13 +177,13 @@ def _of_master(subject: NewHost) -> dict[str, dict[str, _Own]]:
     }
 
 
-def _of_member(subject: NewHost) -> dict[str, _Own]:
+def _of_member(host: Host) -> dict[str, _Own]:
     def urls(port: int, *others: str) -> _Own:
-        values = tuple(f"https://{join_host_port(each, port)}" for each in (subject.host.address, *others))
+        values = tuple(f"https://{join_host_port(each, port)}" for each in (host.address, *others))
         return _Own(values, "node_ip for the host", in_list=True)
 
     return {
-        "name": _Own((subject.host.name,)),
+        "name": _Own((host.name,)),
         "data-dir": _Own(("/var/lib/etcd/data",)),
         "listen-peer-urls": urls(2380, *_ALL_ADDRESSES),
         "listen-client-urls": urls(2379, *_ALL_ADDRESSES),

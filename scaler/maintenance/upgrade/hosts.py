@@ -7,7 +7,6 @@ files stay as they are, whatever the inventory has by now.
 
 from __future__ import annotations
 
-from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.facts.components import read
@@ -73,8 +72,6 @@ class HostCheck:
         self._parsed: dict[Hashable, Component] = {}
         self._findings: dict[Hashable, list[rules.LintFinding]] = {}
         self._variables = dict(self._own_values())
-        given = cluster.variables_of(host).get("overwrite_files") or []
-        self._patterns = [str(each) for each in (given if isinstance(given, list) else str(given).split(","))]
 
     def pending(self, components: list[str]) -> tuple[str, ...]:
         """Return those of ``components`` that are outdated, or that an earlier run has not finished."""
@@ -98,10 +95,10 @@ class HostCheck:
                 texts = {}
             files |= {path: _changed_lines(self._texts(name)[path], text) for path, text in texts.items()}
             findings, known = self._lint(name, pending, texts), {each.message for each in self._lint(name, [], {})}
-            errors += [_as_text(each) for each in findings if each.error] or self._refusals(name, pending, texts)
+            errors += [finding_text(each) for each in findings if each.error] or self._refusals(name, pending, texts)
             # The other warnings are not about this upgrade.
             new = (each for each in findings if each.message not in known or each.check in _ABOUT_VERSIONS)
-            warnings += [_as_text(each) for each in new if not each.error]
+            warnings += [finding_text(each) for each in new if not each.error]
         replaced = {*files, *(path for name in pending for path in component_files.binary_paths(settings, name))}
         overwritten = sorted(replaced.intersection(installed.edited))
         own = {path for name in pending for path in component_files.text_files(name)}
@@ -132,7 +129,7 @@ class HostCheck:
         return unit is None or (bool(unit.running) and unit.running == unit.version)
 
     def _may_overwrite(self, path: str) -> bool:
-        return any(fnmatchcase(path, pattern) for pattern in self._patterns)
+        return edited_files.may_overwrite(path, self._cluster.variables_of(self._host).get("overwrite_files"))
 
     def _texts(self, name: str) -> dict[str, str]:
         return {each.path: each.text for each in self._units[name].files} | self._units[name].configs
@@ -218,11 +215,12 @@ class HostCheck:
         """Return the settings of a component with ``texts`` in place of its files; each variant is parsed once."""
         key = (name, tuple(texts.items()))
         if key not in self._parsed:
-            self._parsed[key] = _parse_component(self._units[name], texts)
+            self._parsed[key] = parse_component(self._units[name], texts)
         return self._parsed[key]
 
 
-def _parse_component(unit: Unit, texts: Mapping[str, str]) -> Component:
+def parse_component(unit: Unit, texts: Mapping[str, str]) -> Component:
+    """Return the settings of ``unit`` with ``texts`` in place of its files."""
     return read.of_unit(
         unit.component,
         [Text(path=each.path, text=texts.get(each.path, each.text)) for each in unit.files],
@@ -232,7 +230,8 @@ def _parse_component(unit: Unit, texts: Mapping[str, str]) -> Component:
     )
 
 
-def _as_text(finding: rules.LintFinding) -> str:
+def finding_text(finding: rules.LintFinding) -> str:
+    """Return a finding in one line, with its place."""
     place = f"{finding.file}:{finding.line}" if finding.line else finding.file
     return f"{place}: {finding.message}" + (f" (instead: {finding.instead})" if finding.instead else "")
 

@@ -9,10 +9,11 @@ from scaler.facts import certificates as facts
 from scaler.gateways.ssh import host_script
 from scaler.host.change import renewal as script
 from scaler.install.certificates import signer_for, survey
+from scaler.install.credentials import extra_sans_by_path
 from scaler.model.base import Value
 from scaler.model.certificates import HERE
 from scaler.model.run_state import RunState
-from scaler.pki import bundles
+from scaler.pki import bundles, names
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -59,9 +60,14 @@ def replace(context: StepContext, host: Host | None) -> HostCertificates:
     """Replace the due certificates that are still in place, and keep them; return what was there before."""
     found = read(context, host)
     due, signer, renewed, paths = due_on(context, found.host), signer_of(context), {}, set()
+    settings = context.cluster.settings
+    extra_sans = {} if settings.adopted else extra_sans_by_path(settings)
     for entry, old in found.certificates:
         if entry.source == "file" and entry.fingerprint in due:
             new = signer.renew_ca(old) if entry.kind == "ca" else signer.renew(old)
+            wanted_names = extra_sans.get(entry.what, ()) if entry.kind == "leaf" else ()
+            for name in names.missing(bundles.as_pem(new), wanted_names):
+                new = signer.add_name(new, name)
             renewed[entry.fingerprint] = {"pem": bundles.as_pem(new).decode(), "ends": entry.ends.timestamp()}
             paths.add(entry.what)
     real = [path for path, file in found.files.items() if file.path in paths]

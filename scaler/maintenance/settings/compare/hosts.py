@@ -1,0 +1,226 @@
+"""Compare hosts with the inventory, refuse what apply cannot change, and give the steps the files to write."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import InputError, PreflightError, ScalerError, StepError
+from scaler.facts.etcd_data import QUOTA_BYTES
+from scaler.gateways.kube import kubeconfig, pods
+from scaler.gateways.ssh import on_each
+from scaler.host.unit_files import parse_unit
+from scaler.install.masters import QUOTA
+from scaler.maintenance.settings.compare import credentials, drains, fixed, installation
+from scaler.maintenance.settings.compare.facts import unit_path
+from scaler.maintenance.settings.compare.files import HostFiles
+from scaler.maintenance.settings.compare.fixed import SettingsRefusal
+from scaler.maintenance.settings.compare.validation import FileValidator
+from scaler.maintenance.settings.compare.values import EffectiveValues
+from scaler.model.settings_change import HostChange
+from scaler.model.summaries import as_lines, host_list
+from scaler.preflight import settings as own_settings
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.facts.components.collect import Unit
+    from scaler.gateways.ssh import Ssh
+    from scaler.install.role_files import RoleFile
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.settings_change import ServiceGroup
+    from scaler.model.state import ClusterState
+
+
+class HostComparison(NamedTuple):
+    """What changes on a host; ``conflicts`` are differences that stay. The sentences lack the host's name."""
+
+    change: HostChange
+    warnings: tuple[str, ...]
+    conflicts: tuple[str, ...]
+    machine_id: str
+
+
+def compare_hosts(
+    session: Session, state: ClusterState, hosts: Sequence[Host], progress: Callable[[str], None]
+) -> dict[str, HostComparison | ScalerError]:
+    """Return the comparison of each host, or why it is skipped; raises an error for what apply must refuse."""
+    cluster = session.cluster
+
+    def read(host: Host) -> HostFiles:
+        node = state.node(host.name)
+        pod_cidrs = node.spec.pod_cidrs if node else ()
+        files = HostFiles(cluster, session.ssh, host, {"node_pod_cidr": ",".join(pod_cidrs)})
+        _must_not_be_left_behind(files)
+        return files
+
+    for refusal in installation.other_version(cluster.settings, "kube-apiserver", state.server_version):
+        raise PreflightError(refusal.message, hint=f"nothing was changed; {refusal.hint}")
+    progress("comparing the files of " + host_list(host.name for host in hosts))
+    outcomes = on_each(hosts, read)
+    results: dict[str, HostComparison | ScalerError] = {}
+    compared: dict[str, HostFiles] = {}
+    for name, outcome in outcomes.items():
+        if isinstance(outcome, InputError):
+            raise outcome
+        if isinstance(outcome, ScalerError):
+            results[name] = outcome
+        else:
+            compared[name] = outcome
+
+    # With another version or endpoint, the files would differ in many ways that only follow from it.
+    _refuse(cluster, {name: list(_installation_refusals(files)) for name, files in compared.items()})
+    validator = FileValidator(session.store)
+    masters = [files for files in compared.values() if "master" in files.bundles]
+    _refuse(cluster, {name: list(_file_refusals(files, masters, validator)) for name, files in compared.items()})
+
+    for name, change in _changes(session, state, compared).items():
+        files = compared[name]
+        conflicts = (*files.conflicts, *installation.other_programs(files, session.store))
+        results[name] = HostComparison(change, tuple(files.warnings), conflicts, files.installed.machine_id)
+    return {host.name: results[host.name] for host in hosts}
+
+
+def files_to_write(cluster: Cluster, ssh: Ssh, host: Host, change: HostChange, group: ServiceGroup) -> list[RoleFile]:
+    """Return the created and changed files of ``group``; raises StepError unless each is as planned, or is written."""
+    files = HostFiles(cluster, ssh, host, change.own_variables)
+    planned = {file.path: file for file in change.files if file.group == group}
+    pending = {path: file for path, file in files.changes.items() if file.group == group or path in planned}
+    unplanned = [path for path, file in pending.items() if file != planned.get(path)]
+    unplanned += [path for path, file in planned.items() if path not in pending and not files.is_done(file)]
+    if unplanned:
+        raise StepError(
+            f"{', '.join(unplanned)} has changed since the plan, on {host.name} or in the inventory",
+            hint="plan again: scaler apply",
+        )
+    return [files.wanted[path] for path, file in planned.items() if file.action != "delete"]
+
+
+def _must_not_be_left_behind(files: HostFiles) -> None:
+    """Raise PreflightError for a worker that an upgrade or a move of the endpoint has not reached."""
+    name = files.host.name
+    settings = files.cluster.settings
+    if files.is_master_or_member:
+        return
+    for refusal in installation.other_versions(files):
+        raise PreflightError(f"{name}: {refusal.message}", hint=refusal.hint)
+    server = installation.kubelet_server(files)
+    if not server or any(installation.other_services(files)):
+        return
+    # If the administrator still uses that server too, only the inventory was changed.
+    if server != kubeconfig.read(settings.admin_kubeconfig).server:
+        raise PreflightError(
+            f"{name}: its kubelet uses {server}, which is not api_endpoint",
+            hint=f"run: scaler set-endpoint --address {settings.api_endpoint}",
+        )
+
+
+def _installation_refusals(files: HostFiles) -> Iterator[SettingsRefusal]:
+    if refusals := list(installation.other_services(files)):
+        yield from refusals
+        return
+    yield from installation.other_versions(files)
+    yield from installation.other_listeners(files)
+    if server := installation.kubelet_server(files):
+        yield installation.moved_endpoint(files.cluster.settings, f"the kubelet uses {server}")
+    if files.is_master_or_member:
+        yield from credentials.other_cas(files)
+        yield from credentials.missing_names(files)
+
+
+def _file_refusals(
+    files: HostFiles, masters: Sequence[HostFiles], validator: FileValidator
+) -> Iterator[SettingsRefusal]:
+    """Yield why the host must not get its new files, and add the warnings about them."""
+    if not files.changes:
+        return
+    for service in files.services:
+        old_unit = files.installed.unit(service, files.old_texts)
+        new_unit = files.installed.unit(service, files.new_texts)
+        if old_unit == new_unit:
+            continue
+        old = EffectiveValues.of_unit(old_unit)
+        new = EffectiveValues.of_unit(new_unit)
+        yield from list(fixed.refusals(service, old, new)) or validator.refusals(files, old_unit, new_unit)
+        files.warnings += _overriding_drop_ins(files, new_unit)
+        if service == "etcd":
+            yield from _small_quota(old, new, files.installed.etcd_bytes)
+        if service == "kube-proxy" and old.first(*drains.PROXY_MODE) != new.first(*drains.PROXY_MODE):
+            files.warnings.append("kube-proxy may leave rules of its old mode; afterwards run: scaler reboot --all")
+    if "master" in files.bundles:
+        yield from credentials.unsafe_encryption(files, masters)
+    for violation in own_settings.check_running(files.cluster, files.host, files.services):
+        if violation.warning:
+            files.warnings.append(violation.message)
+        else:
+            yield SettingsRefusal(violation.message, violation.remedy)
+
+
+def _overriding_drop_ins(files: HostFiles, unit: Unit) -> Iterator[str]:
+    path = unit_path(unit.component)
+    for drop_in in unit.files[1:]:
+        if path in files.changes and parse_unit(drop_in.text).value("ExecStart"):
+            yield f"{drop_in.path} overrides the command line of {path}, whose flags have no effect"
+
+
+def _small_quota(old: EffectiveValues, new: EffectiveValues, database_bytes: int) -> Iterator[SettingsRefusal]:
+    names = (f"--{QUOTA}", QUOTA)
+    quota = new.first(*names, default="0")
+    if quota != old.first(*names, default="0") and quota.isdecimal() and (int(quota) or QUOTA_BYTES) <= database_bytes:
+        yield SettingsRefusal(
+            f"etcd's database has {database_bytes} bytes, more than the new {QUOTA}: it would refuse all writes",
+            "raise the quota in etcd_config",
+        )
+
+
+def _refuse(cluster: Cluster, refusals_by_host: Mapping[str, Sequence[SettingsRefusal]]) -> None:
+    """Raise one PreflightError for all refusals, if there are any."""
+    hosts_by_refusal: dict[SettingsRefusal, list[str]] = {}
+    for name, refusals in refusals_by_host.items():
+        for refusal in refusals:
+            hosts_by_refusal.setdefault(refusal, []).append(name)
+    if not hosts_by_refusal:
+        return
+    messages = []
+    hints = ["nothing was changed"]
+    for refusal, names in hosts_by_refusal.items():
+        messages.append(host_list(names) + f": {refusal.message}")
+        hints.append(refusal.hint)
+        if refusal.needs_new_host:
+            hints.append(f"or replace each of these hosts: {_replacement(cluster, names)}")
+    raise PreflightError(as_lines(messages), hint="; ".join(dict.fromkeys(hints)))
+
+
+def _replacement(cluster: Cluster, names: Sequence[str]) -> str:
+    """Return the commands that replace the first worker and the first master among ``names``."""
+    workers = [f"scaler replace-node {host.name}" for host in cluster.working() if host.name in names]
+    masters = [f"scaler replace-master {host.name} HOST" for host in cluster.masters if host.name in names]
+    return ", ".join(workers[:1] + masters[:1]) or f"scaler add-etcd HOST, then scaler remove-etcd {names[0]}"
+
+
+def _changes(session: Session, state: ClusterState, compared: Mapping[str, HostFiles]) -> dict[str, HostChange]:
+    """Return the change of each host. Only the pods of nodes with less allocatable resources are read."""
+    changes = {}
+    lowered: dict[str, dict[str, int]] = {}
+    for name, files in compared.items():
+        restarts = files.restarts()
+        reason = ""
+        stale_files: set[str] = set()
+        for texts in files.texts_in_use() if "node" in restarts else ():
+            check = drains.DrainCheck(files, texts, state.node(name))
+            reason = reason or check.reason()
+            stale_files.update(check.stale_state_files())
+            lowered.setdefault(name, {}).update(check.lowered())
+        changes[name] = HostChange(
+            files=tuple(files.changes.values()),
+            restarts=restarts,
+            unfinished=tuple(files.installed.unfinished),
+            own_variables=files.own_variables,
+            drain_reason=reason,
+            stale_state_files=tuple(sorted(stale_files)),
+        )
+    undecided = [name for name in lowered if lowered[name] and not changes[name].drain_reason]
+    for name, node_pods in pods.by_node(session.kube, state.nodes, undecided).items():
+        reason = drains.rejection_reason(lowered[name], node_pods)
+        changes[name] = changes[name].model_copy(update={"drain_reason": reason})
+    return changes
