@@ -281,8 +281,9 @@ def down(name: Name = "lab", output: Format = Output.text) -> None:
     with reporting("lab down", output) as report:
         from scaler.lab import lab
 
-        lab.down(name, report.say)
-        report.result({"name": name}, lambda: typer.echo(f"lab {name} removed"))
+        existed = lab.down(name, report.say)
+        message = f"lab {name} removed" if existed else f"lab {name} does not exist; nothing to remove"
+        report.result({"name": name}, lambda: typer.echo(message))
 
 
 @commands.command(epilog="Example: scaler lab do kill n2")

@@ -152,11 +152,12 @@ def status(name: str) -> LabStatus:
     )
 
 
-def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
-    """Remove the lab from this machine, whatever state it is in. Only the base image stays."""
+def down(name: str, progress: Callable[[str], None] = lambda _: None) -> bool:
+    """Remove the lab, whatever state it is in, and return whether it existed. Only the base image stays."""
     lab = Lab(name)
     _require_root()
     with _locked(lab):
+        existed = lab.root.exists() or bool(cgroups.members(lab.cgroup)) or network.exists(lab.bridge)
         # Hosts clean up after themselves. Anything that is not in the record is found below by cgroup, mount and
         # bridge.
         with contextlib.suppress(LabError):
@@ -164,7 +165,8 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
                 _all_at_once(lambda host: host.kill(), _hosts(lab, known))
         cgroups.kill(lab.cgroup)
         cgroups.remove(lab.cgroup)
-        progress("all hosts are off")
+        if existed:
+            progress("all hosts are off")
         unmount_below(lab.root)
         wait_for_loops(lab.root)
         with _machine_locked():
@@ -177,6 +179,7 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
             _remove_if_empty(lab.parent)
         lab.lock.unlink(missing_ok=True)
     _remove_if_empty(RUNTIME)
+    return existed
 
 
 def _hosts(lab: Lab, known: LabRecord) -> tuple[LabMachine, ...]:

@@ -69,6 +69,12 @@ class Controllers:
         """The state of the cluster on the machine in use."""
         return self.directory / f"state-{self._current}" / "prod"
 
+    def allow_removal(self, name: str) -> None:
+        """Give a host on standby the files by which a removal recognizes it after its join."""
+        machine = self.fakes.ssh.machines[name]
+        machine.files["/etc/machine-id"] = f"{machine.facts['machine_id']}\n"
+        machine.files["/var/lib/scaler/worker.json"] = json.dumps({"claim": {"cluster": "prod", "node": name}})
+
     def use(self, name: str, *, pull: bool = False) -> None:
         """Change to the machine ``name``; a new one has the first inventory, unless it pulls the present one."""
         self._checkouts[self._current], self._current = self.inventory.read_bytes(), name

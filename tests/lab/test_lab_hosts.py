@@ -323,8 +323,8 @@ def test_down_leaves_nothing_behind() -> None:
     before = machine()
     started = lab.up(NAME, ["m1", "w1"], cache=CACHE)
     started[0].kill()
-    lab.down(NAME)
+    assert lab.down(NAME)
     assert machine() == before
-    lab.down(NAME)
+    assert not lab.down(NAME)
     assert machine() == before
     assert lab.status(NAME).hosts == ()

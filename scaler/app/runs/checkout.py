@@ -81,19 +81,15 @@ def must_have_seen_changes(session: Session) -> list[str]:
 
 
 def _split_missing_changes(session: Session) -> tuple[dict[str, RecordedChange], dict[str, RecordedChange]]:
-    """Return the missing changes that this inventory may never have had, and those that an edit has reversed.
-
-    A worker that an edit has deleted is in neither: it is now a Node that the inventory does not know.
-    """
+    """Return the missing changes that this inventory may never have had, and those that an edit has reversed."""
     history = InventoryHistory(session.cluster, _shared_journals(session))
-    hosts = session.cluster.hosts()
     unseen = {}
     edited = {}
     for name, record in missing_changes(session).items():
-        if not history.had(record.run, record.change, name):
-            unseen[name] = record
-        elif name in hosts or record.change.group != "workers":
+        if history.had(record.run, record.change, name):
             edited[name] = record
+        else:
+            unseen[name] = record
     return unseen, edited
 
 
@@ -397,5 +393,10 @@ def _reversing_command(cluster: Cluster, missing: Mapping[str, RecordedChange]) 
     record, names = next(iter(_hosts_by_record(missing).items()))
     if not set(names).issubset(cluster.hosts()):
         return ""
-    commands = REMOVE_COMMANDS if record.change.joins else ADD_COMMANDS
-    return f"scaler {commands[record.change.group]} {shlex.join(names)}"
+    change = record.change
+    commands = REMOVE_COMMANDS if change.joins else ADD_COMMANDS
+    command = f"scaler {commands[change.group]} {shlex.join(names)}"
+    # Only a worker can be removed while the inventory has it on standby.
+    if change.joins and change.group != "workers":
+        return f"repeat it first, then run: {command}"
+    return command

@@ -22,7 +22,7 @@ from scaler.plan import may_stop
 from scaler.steps.base import hosts_except
 from scaler.steps.control_plane.api_servers import READY_SECONDS, is_ready, must_be_ready, why_not_ready
 from scaler.steps.etcd.health import TIMEOUT_SECONDS, peer_url, retry_until_done
-from scaler.steps.etcd.leader import MOVE_ETCD_LEADER
+from scaler.steps.etcd.leader import move_leader_from
 from scaler.steps.load_balancers import backends
 from scaler.steps.units import log_excerpt
 
@@ -112,7 +112,7 @@ class HostRestart:
         """
         self.wait_until_safe_to_stop()
         if self.moves_leader and self._leads_other_members():
-            MOVE_ETCD_LEADER.apply(self.context, [self.host])
+            move_leader_from(self.context, self.host)
         if not self.is_master:
             return False
 
@@ -144,7 +144,7 @@ class HostRestart:
             balancers = ", ".join(balancer.name for balancer in self._disabled_in_balancers)
             cause = error.message.removeprefix(f"{self.host.name}: ")
             raise StepError(
-                f"{self.host.name}: {cause}\n{balancers} send nothing to it until this command is run again",
+                f"{self.host.name}: {cause}\nit stays disabled in {balancers} until this command is run again",
                 hint=error.hint,
             ) from error
         self.put_back()

@@ -94,16 +94,25 @@ class MoveEtcdLeader(FixedDescription, NoUndo):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Move the leadership, and verify that the leader has changed."""
-        for host in hosts:
-            if why := retry_until_done(context.clock, partial(_move, context, host), timeout=MOVE_SECONDS):
-                raise StepError(
-                    f"{host.name} still leads etcd, or no member does, after {limit_text(MOVE_SECONDS)}: {why}"
-                )
+        former_leaders = [host for host in hosts if move_leader_from(context, host)]
+        if not former_leaders:
+            context.step_result = "Not etcd's leader, nothing to move"
         return {}
 
 
-def _move(context: StepContext, host: Host) -> str:
-    """Request the move if ``host`` is the leader; return an empty string once etcd reports another leader."""
+def move_leader_from(context: StepContext, host: Host) -> bool:
+    """Ensure that another member than that of ``host`` leads etcd; return whether a move was needed."""
+    successors: list[Member] = []
+    if why := retry_until_done(context.clock, partial(_move, context, host, successors), timeout=MOVE_SECONDS):
+        raise StepError(f"{host.name} still leads etcd, or no member does, after {limit_text(MOVE_SECONDS)}: {why}")
+    return bool(successors)
+
+
+def _move(context: StepContext, host: Host, successors: list[Member]) -> str:
+    """Request the move if ``host`` is the leader; return an empty string once etcd reports another leader.
+
+    The member that is asked to take over is added to ``successors``.
+    """
     state = context.etcd.inspect()
     own, leader = state.at(peer_url(host)), state.leader
     if own is None or (leader is not None and leader.id != own.id):
@@ -111,6 +120,7 @@ def _move(context: StepContext, host: Host) -> str:
     if leader is None:
         return "the voting members do not agree on a leader"
     successor = _successor(context, state, own)
+    successors.append(successor)
     context.say(f"moving etcd's leadership from {own.called} to {successor.called}")
     context.note({"intent": "move leader", "from": own.hex, "to": successor.hex})
     with pause_api_servers(context, context.plan.reachable(context.masters)):

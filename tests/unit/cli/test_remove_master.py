@@ -71,6 +71,13 @@ def test_the_leader_is_moved_before_its_member_is_removed(plane: FakeControlPlan
     assert plane.etcd.led_by == "m2"
 
 
+@pytest.mark.parametrize(("name", "is_leader"), [("m1", True), ("m3", False)])
+@pytest.mark.usefixtures("plane")
+def test_a_move_of_the_leader_is_reported_only_for_the_leader(name: str, *, is_leader: bool) -> None:
+    result = invoke_cli("remove-master", name, "--allow-even", "--yes")
+    assert (result.exit_code, "✓ Move etcd's leader" in result.output) == (0, is_leader)
+
+
 def test_the_api_servers_that_stay_are_held_while_the_leader_changes(
     plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:

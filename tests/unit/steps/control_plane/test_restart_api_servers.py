@@ -88,7 +88,7 @@ def test_a_master_that_is_not_ready_stays_disabled_and_no_other_restarts(plane: 
     with pytest.raises(StepError) as caught:
         STEP.apply(plane.context, [NEW])
     assert "m1: its API server is not ready after 60 s" in caught.value.message
-    assert "lb1, lb2 send nothing to it until this command is run again" in caught.value.message
+    assert "it stays disabled in lb1, lb2 until this command is run again" in caught.value.message
     assert [balancer.drained for balancer in plane.balancers.values()] == [{"m1"}, {"m1"}]
     assert plane.lists()["m2"] == plane.lists()["m3"] == ["10.0.0.31"]
 

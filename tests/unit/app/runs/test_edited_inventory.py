@@ -1,0 +1,258 @@
+"""An inventory that reverses the change of a run is accepted by apply only if it had that change."""
+
+from __future__ import annotations
+
+import codecs
+import json
+import os
+import shutil
+from typing import TYPE_CHECKING
+
+import pytest
+import yaml
+
+from scaler.app.runs import checkout
+from scaler.gateways.local.process import run
+from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.controllers import Controllers
+from tests.messages import naming
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+@pytest.fixture
+def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Controllers:
+    directory = tmp_path / "prod [eu] *"
+    directory.mkdir()
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+    machines = Controllers.of_workers(directory, monkeypatch, "n1", "n2")
+    machines.allow_removal("n1")
+    return machines
+
+
+@pytest.fixture
+def repository(machines: Controllers) -> Controllers:
+    git(machines, "init", "--initial-branch=main")
+    git(machines, "add", "*/hosts.yml")
+    commit(machines)
+    return machines
+
+
+def git(machines: Controllers, *argv: str) -> str:
+    """Run git a minute later on the cluster's clock."""
+    machines.fakes.clock.sleep(60)
+    now = machines.fakes.clock.now().isoformat(timespec="seconds")
+    dates = {"GIT_AUTHOR_DATE": now, "GIT_COMMITTER_DATE": now}
+    identity = ("-c", "user.name=Ops", "-c", "user.email=ops@example.com")
+    return run(["git", *identity, *argv], cwd=machines.directory.parent, env=dates).out.strip()
+
+
+def commit(machines: Controllers) -> None:
+    git(machines, "commit", "--all", "--allow-empty", "--message", "Edit")
+
+
+def touch(machines: Controllers, path: Path) -> None:
+    machines.fakes.clock.sleep(1)
+    now = machines.fakes.clock.now().timestamp()
+    os.utime(path, (now, now))
+
+
+def change(machines: Controllers, *argv: str) -> str:
+    name = str(machines.scaler(*argv, "--yes")["data"]["run"])
+    touch(machines, machines.state / "runs" / f"{name}.jsonl")
+    return name
+
+
+def move(machines: Controllers, name: str, *targets: str) -> None:
+    """List a host only in the groups ``targets``."""
+    content = yaml.safe_load(machines.inventory.read_text())
+    groups = content["all"]["children"]
+    variables: dict[str, str] = {}
+    for group in groups.values():
+        group["hosts"] = group["hosts"] or {}
+        variables |= group["hosts"].pop(name, None) or {}
+    for target in targets:
+        groups[target]["hosts"][name] = dict(variables)
+    machines.inventory.write_text(yaml.safe_dump(content, sort_keys=False))
+    touch(machines, machines.inventory)
+
+
+def comment(machines: Controllers) -> None:
+    machines.inventory.write_text("# Production\n" + machines.inventory.read_text())
+    touch(machines, machines.inventory)
+
+
+def check(machines: Controllers) -> list[str]:
+    session = machines.connect()
+    session.begin_planning()
+    return checkout.must_have_seen_changes(session)
+
+
+def assert_accepted(machines: Controllers) -> None:
+    assert check(machines) == []
+    assert list(checkout.missing_changes(machines.connect())) == ["n1"]
+
+
+def refusal(machines: Controllers) -> str:
+    with pytest.raises(checkout.OutdatedInventoryError) as caught:
+        check(machines)
+    return caught.value.hint
+
+
+def edit_summary(machines: Controllers, name: str, **fields: object) -> None:
+    annotations = machines.secret(name)["metadata"]["annotations"]
+    annotations["scaler.dev/summary"] = json.dumps(json.loads(annotations["scaler.dev/summary"]) | fields)
+
+
+@pytest.mark.parametrize("groups", [["standby"], []])
+def test_an_edit_on_the_same_machine_needs_no_git(machines: Controllers, groups: list[str]) -> None:
+    change(machines, "add-node", "n1")
+    move(machines, "n1", *groups)
+    assert_accepted(machines)
+    assert machines.scaler("add-node", "n2", "--yes", exit_code=3)["error"]["hint"] == naming("scaler apply --prune")
+
+
+def test_after_a_run_of_an_older_release_the_file_must_be_newer(machines: Controllers) -> None:
+    edit_summary(machines, change(machines, "add-node", "n1"), origin=None)
+    move(machines, "n1", "standby")
+    assert_accepted(machines)
+    os.utime(machines.inventory, (0, 0))
+    assert refusal(machines) == naming("git pull")
+
+
+def test_another_copy_on_the_same_machine_is_refused(machines: Controllers, tmp_path: Path) -> None:
+    copy = tmp_path / "hosts.yml"
+    shutil.copy(machines.inventory, copy)
+    change(machines, "add-node", "n1")
+    touch(machines, copy)
+    session = machines.connect()
+    session.cluster = session.cluster.model_copy(update={"hosts_file": copy})
+    assert refusal(machines) == naming("git pull")
+
+
+def test_the_advised_commands_work_without_evidence(machines: Controllers) -> None:
+    change(machines, "add-node", "n1")
+    machines.use("second")
+    assert refusal(machines) == naming("git pull", "scaler remove-node n1")
+    change(machines, "remove-node", "n1")
+    assert (check(machines), "n1" in machines.kube.of("Node")) == ([], False)
+    machines.use("first")
+    assert refusal(machines) == naming("git pull", "scaler add-node n1")
+    change(machines, "add-node", "n1")
+    assert (check(machines), "n1" in machines.kube.of("Node")) == ([], True)
+
+
+def test_the_advised_commands_work_for_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    plane = FakeControlPlane(tmp_path, "m4", masters=3)
+    machines = Controllers(tmp_path, monkeypatch, plane.session)
+    change(machines, "add-master", "m4", "--allow-even")
+    machines.use("second")
+    assert refusal(machines) == naming("git pull", "scaler add-master m4", "first", "scaler remove-master m4")
+    change(machines, "add-master", "m4", "--allow-even")
+    change(machines, "remove-master", "m4")
+    assert (check(machines), plane.etcd.voters) == ([], ["m1", "m2", "m3"])
+
+
+def test_uncommitted_edits_in_a_repository_are_accepted(repository: Controllers) -> None:
+    change(repository, "add-node", "n1", "n2")
+    move(repository, "n1", "standby")
+    assert_accepted(repository)
+    commit(repository)
+    assert_accepted(repository)
+
+
+def test_a_change_that_git_has_discarded_is_no_edit(repository: Controllers) -> None:
+    change(repository, "add-node", "n1")
+    git(repository, "restore", ".")
+    assert refusal(repository) == naming("git pull")
+    git(repository, "reset", "--hard")
+    comment(repository)
+    assert refusal(repository) == naming("git pull")
+
+
+@pytest.mark.parametrize("form", ["yaml", "bom and crlf", "ini with a range"])
+def test_a_merge_request_needs_the_history_and_no_local_state(repository: Controllers, form: str) -> None:
+    change(repository, "add-node", "n1")
+    written = repository.inventory.read_bytes()
+    forms = {
+        "yaml": written,
+        "bom and crlf": codecs.BOM_UTF8 + written.replace(b"\n", b"\r\n"),
+        "ini with a range": b"[masters]\nm1\n[web]\nn[0:1]\n[workers:children]\nweb\n",
+    }
+    for content in (b"all: [", forms[form]):
+        repository.inventory.write_bytes(content)
+        commit(repository)
+    repository.use("ci")
+    commit(repository)
+    assert_accepted(repository)
+    (repository.directory.parent / ".git" / "shallow").write_text(git(repository, "rev-parse", "HEAD") + "\n")
+    assert refusal(repository) == naming("git fetch --unshallow")
+
+
+def test_a_removed_host_can_be_listed_again(repository: Controllers) -> None:
+    for command in ("add-node", "remove-node"):
+        change(repository, command, "n1")
+        commit(repository)
+    repository.use("ci", pull=True)
+    move(repository, "n1", "workers")
+    assert_accepted(repository)
+    git(repository, "reset", "--hard", "HEAD^")
+    assert refusal(repository) == naming("git pull")
+
+
+@pytest.mark.parametrize("removal", ["committed", "uncommitted", "merged with an old branch"])
+def test_an_earlier_addition_of_the_same_host_is_no_evidence(repository: Controllers, removal: str) -> None:
+    change(repository, "add-node", "n1")
+    commit(repository)
+    git(repository, "branch", "old")
+    change(repository, "remove-node", "n1")
+    if removal != "uncommitted":
+        commit(repository)
+    repository.use("job", pull=True)
+    change(repository, "add-node", "n1")
+    repository.use("first")
+    if removal == "merged with an old branch":
+        git(repository, "switch", "old")
+        comment(repository)
+        commit(repository)
+        git(repository, "switch", "main")
+        git(repository, "merge", "--no-edit", "old")
+    commit(repository)
+    assert refusal(repository) == naming("git pull")
+
+
+def test_the_version_at_the_time_of_the_run_counts(repository: Controllers) -> None:
+    move(repository, "n1", "workers")
+    commit(repository)
+    edit_summary(repository, change(repository, "add-node", "n1"), origin=None)
+    repository.use("ci")
+    commit(repository)
+    assert_accepted(repository)
+
+
+def test_a_generated_inventory_must_come_from_a_later_commit(machines: Controllers) -> None:
+    git(machines, "init")
+    commit(machines)
+    move(machines, "n1", "workers")
+    change(machines, "add-node", "n1")
+    machines.use("ci")
+    touch(machines, machines.inventory)
+    assert refusal(machines) == naming("git pull")
+    commit(machines)
+    assert_accepted(machines)
+    os.utime(machines.inventory, (0, 0))
+    assert refusal(machines) == naming("git pull")
+
+
+def test_a_checkout_from_before_the_applied_settings_is_refused(repository: Controllers) -> None:
+    move(repository, "n1", "workers")
+    commit(repository)
+    commit(repository)
+    applied = change(repository, "add-node", "n1")
+    edit_summary(repository, applied, applied_settings=True)
+    assert check(repository) == []
+    git(repository, "reset", "--hard", "HEAD^")
+    assert refusal(repository) == naming("git pull", "git commit --allow-empty")
+    commit(repository)
+    assert check(repository) == [naming(applied, "git pull")]
