@@ -26,6 +26,7 @@ code    class                meaning
 21      StillGoingError      the cloud did not finish in time and continues; a resumed run waits for it
 30      BusyError            a job did not get the cluster's lock in time, or is running already
 31      NotNowError          a job must not run now: outside its window, or it already ran at this time (clock set back)
+32      DiffersError         apply --check: the cluster differs from its inventory, or a host could not be compared
 ======  ===================  ==========================================================================
 
 The command-line parser also ends with 2, for an unknown option. Scripts that have to distinguish the two read
@@ -224,6 +225,13 @@ class NotNowError(ScalerError):
 
     exit_code = 31
     kind = "not-now"
+
+
+class DiffersError(ScalerError):
+    """The cluster differs from its inventory, or a host could not be compared."""
+
+    exit_code = 32
+    kind = "differs"
 
 
 class LabError(ScalerError):

@@ -16,7 +16,7 @@ from pydantic import BaseModel, SecretStr
 from scaler.model import certificates, clouds, etcd_data, inventory, node_marks, pools, power, redaction, worker_model
 from scaler.model.upgrade import HostUpgrade
 from scaler.plan.endpoint_change import EndpointChange
-from scaler.plan.plan import AnyPlan, FromModel, Plan
+from scaler.plan.plan import AnyPlan, CombinedPlan, FromModel, Plan
 from scaler.plan.standby import Sizing
 
 LENGTH = 16
@@ -54,6 +54,9 @@ def digest_of(cluster: inventory.Cluster | clouds.CloudCluster, plan: AnyPlan, f
         content["skipped"] = list(plan.skipped)
         content["candidate hosts"] = [host for name, host in cluster.hosts().items() if name in plan.candidates]
         content["control plane"] = {name: host.connection for name, host in cluster.control_plane.items()}
+    if isinstance(plan, CombinedPlan):
+        del content["steps"]
+        content["rounds"] = {number: digest_of(cluster, part) for number, part in enumerate(plan.rounds)}
     text = json.dumps(_canonical(content, cluster.directory), sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:LENGTH]
 

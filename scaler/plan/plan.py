@@ -25,6 +25,7 @@ from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.pods import Leaving
+from scaler.plan.pool_marks import MarksChange
 from scaler.plan.restored_nodes import RestoredNodes
 from scaler.plan.standby import Sizing
 
@@ -269,6 +270,8 @@ class Plan(AnyPlan):
     inherited_variables: dict[str, str] = Field(default={}, validation_alias="follows", serialization_alias="follows")
     # Removed hosts return to standby, and keep their binaries and images for the next join.
     to_standby: bool = False
+    # The inventory has the result already, as for a round of apply; the plan was made for the hosts that run.
+    applies_inventory: bool = Field(default=False, exclude_if=lambda value: not value)
     # The requested number of workers, if no hosts were named.
     sizing: Sizing | None = None
     # The labels and taints that joining Nodes get, or that are saved from leaving Nodes.
@@ -289,7 +292,7 @@ class Plan(AnyPlan):
     # The files of existing load balancers that are edited.
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
-    # The next eight fields each belong to one command in maintenance/. Other code reads only the properties below.
+    # The next nine fields each belong to one command in maintenance/. Other code reads only the properties below.
     endpoint: EndpointChange | None = Field(default=None, exclude_if=lambda value: value is None)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
     restore: Restore | None = Field(default=None, exclude_if=lambda value: value is None)
@@ -297,6 +300,7 @@ class Plan(AnyPlan):
     upgrade: Upgrade | None = Field(default=None, exclude_if=lambda value: value is None)
     renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
     settings_change: SettingsChange | None = Field(default=None, exclude_if=lambda value: value is None)
+    marks_changes: dict[NodeName, MarksChange] = Field(default={}, exclude_if=lambda changes: not changes)
     # For defrag: the database of each etcd member, also of those that are skipped.
     databases: tuple[Database, ...] = Field(default=(), exclude_if=lambda databases: not databases)
     # The hosts that later runs of the same command may change.
@@ -399,3 +403,9 @@ class Plan(AnyPlan):
     def reachable(self, hosts: Iterable[Host]) -> list[Host]:
         """Return ``hosts`` without the permanently lost hosts."""
         return [host for host in hosts if host.name not in self.dead]
+
+
+class CombinedPlan(Plan):
+    """The hosts and steps of all ``rounds`` of a command, to confirm them at once; only the rounds are run."""
+
+    rounds: tuple[Plan, ...] = ()

@@ -66,6 +66,7 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
     others = history.changed_later(run, all_runs)
     current = partial(_listed_host, plan=intended) if run.is_copy else _current_host
     hosts = [current(session.cluster, host) for host in intended.hosts if host.name not in others]
+    hosts = [_with_planned_pool(session.cluster, host, intended) for host in hosts]
     if not hosts and intended.hosts:
         later = sorted(set(others.values()))
         hint = f"scaler runs show {later[-1]}"
@@ -132,3 +133,11 @@ def _current_host(cluster: Cluster, host: Host) -> Host:
             hint="these are different hosts; run the original command again for the one that you mean",
         )
     return known or host
+
+
+def _with_planned_pool(cluster: Cluster, host: Host, plan: Plan) -> Host:
+    """Return a host on standby with the pool that --pool gave it: the inventory gets that only in the last step."""
+    if host.pool or host.name not in {spare.name for spare in cluster.standby}:
+        return host
+    pool = next((planned.pool for planned in plan.joining if planned.name == host.name), None)
+    return host.model_copy(update={"pool": pool}) if pool in cluster.settings.pools else host
