@@ -16,7 +16,7 @@ from scaler.cli.output import plan_view
 from scaler.drivers import power
 from scaler.engine.run import Engine
 from scaler.gateways.kube import Kube, resources
-from scaler.plan.plan import Plan
+from scaler.plan.plan import CombinedPlan, Plan
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.kube import FakeKube
 from tests.fakes.playbooks import FakePlaybooks
@@ -35,6 +35,8 @@ _READS = re.compile(
 
 def _named_by(plan: Any, cluster: Any) -> set[str]:
     names = {name for host in plan.hosts for name in (host.name, getattr(host, "id", "")) if name}
+    if isinstance(plan, CombinedPlan):
+        return names.union(*(_named_by(part, cluster) for part in plan.rounds))
     if isinstance(plan, Plan):
         names |= {
             *plan.candidates,
@@ -76,6 +78,7 @@ class NamedHosts:
         self._first_plans: dict[object, set[str]] = {}
         self._running: list[set[str]] = []
         patched.setattr(Change, "confirm_and_run", self._of_command(Change.confirm_and_run))
+        patched.setattr(Change, "run_round", self._of_command(Change.run_round))
         for name in ("run", "roll_back"):
             patched.setattr(Engine, name, self._of_run(getattr(Engine, name)))
         for (owner, name), changed in _WAYS.items():
@@ -84,6 +87,8 @@ class NamedHosts:
     def _of_command(self, confirm_and_run: Any) -> Any:
         def observing(change: Change, *more: Any) -> Any:
             self._command = change.report
+            if isinstance(plan := getattr(more[1], "plan", None), CombinedPlan):
+                self._first_plans[self._command] = _named_by(plan, more[0].cluster)
             try:
                 return confirm_and_run(change, *more)
             finally:

@@ -269,18 +269,40 @@ class Change:
         # If an unattended job started this command, refuse a plan that changes more than the job may.
         self.must_allow(session, plan)
         plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
+        plan = _with_inventory_mode(session, plan)
         installer_tracker, committer = self.check_inventory(session, plan)
         installer_update = self._check_plan(session, plan, installer_tracker)
-        if self.options.plan_only:
-            # Predict whether the cluster would admit the plan's test pods; a real run checks that when it starts.
-            admission_warning = pod_admission.predict(session, plan)
-            if admission_warning:
-                self.report.warn(admission_warning)
+        self._predict_admission(session, plan)
         if plan.empty:
             proposal = Proposal(plan, run=None, needs_confirmation=False)
         else:
             proposal = Proposal(plan, run=partial(session.run, plan), installer_update=installer_update)
         return self.confirm_and_run(session, proposal, installer_tracker, committer)
+
+    def check_round(self, session: sessions.Session, plan: Plan) -> None:
+        """Check one round of a combined plan, before that is confirmed."""
+        plan = plan.model_copy(update={"allow_untested": self.options.allow_untested})
+        if update := self._check_plan(session, plan, _installer_tracker(session, plan)):
+            self.report.warn(f"{update.name}: {update.text}")
+        self._predict_admission(session, plan)
+
+    def run_round(self, session: sessions.Session, plan: Plan, committer: Committer | None) -> Outcome:
+        """Run one round of the combined plan that was confirmed; the caller commits after the last round."""
+        limited = _limit_to_confirmed_hosts(plan, self.first_plan or plan)
+        limited = limited.model_copy(update={"allow_untested": self.options.allow_untested})
+        self.must_allow(session, limited)
+        installer_tracker = _installer_tracker(session, plan)
+        observers: list[Observer] = [observer for observer in (installer_tracker, committer) if observer]
+        try:
+            return session.run(limited, [*observers, self.new_observer()])
+        finally:
+            if installer_tracker:
+                self._update_installer(installer_tracker)
+
+    def _predict_admission(self, session: Runner, plan: AnyPlan) -> None:
+        """With --plan, warn if the cluster would refuse the plan's test pods; a real run checks that when it starts."""
+        if self.options.plan_only and (warning := pod_admission.predict(session, plan)):
+            self.report.warn(warning)
 
     def _check_plan(self, session: Runner, plan: AnyPlan, installer_tracker: Tracker | None) -> Update | None:
         """Check that ``plan`` can run, and return the planned update of the installer's inventory, if any.
@@ -301,6 +323,7 @@ class Change:
 
     def resume(self, session: Runner, plan: AnyPlan) -> Outcome | None:
         """Check, confirm and run the rest of an earlier run; an empty ``plan`` records that the run is complete."""
+        plan = _with_inventory_mode(session, plan)
         installer_tracker, committer = self.check_inventory(session, plan)
         proposal = Proposal(plan, run=partial(session.run, plan), needs_confirmation=not plan.empty)
         if installer_tracker:
@@ -321,15 +344,14 @@ class Change:
         if not (isinstance(session, sessions.Session) and isinstance(plan, Plan)):
             # Session and Plan are for self-managed clusters. scaler does not change a managed cluster's inventory.
             return None, None
-        checkout.must_be_current(session, plan)
+        if session.cluster.listed is None:
+            checkout.must_be_current(session, plan)
         committer = None
         if self.options.commit:
             committer = Committer(session.cluster, plan)
             for warning in committer.warnings():
                 self.report.warn(warning)
-        original_installer = installer.tool_of(session.cluster)
-        installer_tracker = Tracker(session, plan, original_installer) if original_installer else None
-        return installer_tracker, committer
+        return _installer_tracker(session, plan), committer
 
     def check_digest(self, session: Runner, proposal: Proposal) -> None:
         """Put the digest of the command's first plan into the report, if --plan or --expect was given.
@@ -388,7 +410,7 @@ class Change:
             if installer_tracker:
                 self._update_installer(installer_tracker)
             if committer:
-                self._commit(committer)
+                self.commit(committer)
         if self.first_plan is None and isinstance(proposal.plan, Plan):
             # On a self-managed cluster (class Plan), later rounds are limited to the hosts of this plan.
             self.first_plan = proposal.plan
@@ -427,7 +449,7 @@ class Change:
             update = update.model_copy(update={"lines": earlier_update.lines + update.lines})
         self.report.installer_update = update
 
-    def _commit(self, committer: Committer) -> None:
+    def commit(self, committer: Committer) -> None:
         """Commit the inventory; a failure is kept for the report, so that it does not hide the run's result."""
         try:
             commit_id = committer.commit()
@@ -475,7 +497,7 @@ class Change:
         with (
             self._lock_and_connect(cluster, command, connect_for_change) as session,
             # If the change is refused and the inventory is out of date, this adds that likely cause to the error.
-            checkout.explaining_refusals(session),
+            checkout.explaining_refusals(session, applies_edits=command == "apply"),
         ):
             for warning in session.warnings:
                 self.report.warn(warning)
@@ -535,6 +557,19 @@ def _warn_of_shared_journals(report: ChangeReport, session: Runner) -> None:
     warning = shared_journals.warning
     if warning and warning not in report.warnings:
         report.warn(warning)
+
+
+def _installer_tracker(session: sessions.Session, plan: Plan) -> Tracker | None:
+    """Return the observer that updates the inventory of the installer that built the cluster, if there is one."""
+    original_installer = installer.tool_of(session.cluster)
+    return Tracker(session, plan, original_installer) if original_installer else None
+
+
+def _with_inventory_mode(session: Runner, plan: AnyPlan) -> AnyPlan:
+    """Record in ``plan`` that it was made for the hosts that run, so that a resume or a rollback does the same."""
+    if isinstance(session, sessions.Session) and session.cluster.listed:
+        return plan.model_copy(update={"applies_inventory": True})
+    return plan
 
 
 def _limit_to_confirmed_hosts(plan: AnyPlan, confirmed: Plan) -> AnyPlan:

@@ -10,7 +10,7 @@ from scaler.app.change import Change, Proposal
 from scaler.app.inventory.networks import must_be_supported
 from scaler.app.load_balancers.checks import check_router_id
 from scaler.drivers import cni
-from scaler.errors import PreflightError, ScalerError, UnreachableError
+from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
 from scaler.gateways.ssh import on_each
@@ -62,8 +62,11 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
 
     Raises PreflightError if a host cannot be reached or fails preflight, or a cluster exists that scaler did not build.
     """
+    must_be_supported(session.cluster)
+    later = later_hosts(session.cluster)
+    if later:
+        _put_on_standby(session, later)
     cluster = session.cluster
-    must_be_supported(cluster)
     check_extra_files(cluster.settings)
     plan = build_plan(cluster)
     addresses.must_be_known(cluster.control_plane.values())
@@ -76,7 +79,41 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     progress("checking the hosts")
     findings = _run_preflight(session, own)
     warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.warnings_or_raise(findings)]
+    if later:
+        names = ", ".join(host.name for host in later)
+        warnings.append(f"init does not install {names}; afterwards, run: scaler apply")
     return preflight.with_preparation(session, plan, findings).model_copy(update={"warnings": tuple(warnings)})
+
+
+def later_hosts(cluster: Cluster) -> list[Host]:
+    """Return the masters and members of etcd that init leaves to apply: all but the first of each."""
+    master = next((host for host in cluster.masters if host in cluster.etcd), cluster.masters[0])
+    first = [master] if master in cluster.etcd else [master, *cluster.etcd[:1]]
+    hosts = {host.name: host for host in (*cluster.masters, *cluster.etcd)}
+    return [host for host in hosts.values() if host not in first]
+
+
+def _put_on_standby(session: Session, later: Sequence[Host]) -> None:
+    """Let ``session`` treat the later hosts as on standby; refuse if one of them is, or may be, in a cluster already.
+
+    On a cluster that has grown, init would make the first master the only backend again.
+    """
+    cluster = session.cluster
+    results = on_each(later, lambda host: existing.inspect(session.ssh, host, cluster))
+    traces = {name: result for name, result in results.items() if not isinstance(result, ScalerError)}
+    installed = [name for name in traces if traces[name].claims.keys() & {"master", "etcd"}]
+    if installed:
+        raise InputError(
+            f"init only builds new clusters, and a control plane is installed on {', '.join(installed)}",
+            hint="apply adds the hosts that an existing cluster lacks; to inspect it: scaler status",
+        )
+    errors = [result for result in results.values() if isinstance(result, ScalerError)]
+    if errors:
+        raise PreflightError("\n".join(error.message for error in errors), hint=errors[0].hint or NEXT_STEP)
+    masters = tuple(host for host in cluster.masters if host not in later)
+    members = tuple(host for host in cluster.etcd if host not in later)
+    standby = (*cluster.standby, *later)
+    session.cluster = cluster.model_copy(update={"masters": masters, "etcd": members, "standby": standby})
 
 
 def _run_preflight(session: Session, own: Collection[str]) -> list[Finding]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import copy
 import shlex
 import shutil
+import tempfile
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -34,6 +36,7 @@ from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
 from scaler.install.binaries import kubectl_binary
 from scaler.install.installer import choose as choose_installer
 from scaler.model.clouds import CloudCluster
+from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
 from scaler.steps.cluster import hooks
@@ -81,10 +84,25 @@ class Session(Runner):
     # The option --prepare; and for each host that needs a preparation, the checks to repeat afterwards.
     prepare: bool = False
     rechecks: dict[str, Callable[[], Sequence[Finding]]] = field(default_factory=dict)
+    # Set while a later round of a command is planned in advance.
+    earlier_rounds: EarlierRounds = field(default_factory=EarlierRounds)
 
     def __post_init__(self) -> None:
         """Choose the installer; the plan, its steps and copies of this session all use the same one."""
         self.installer = choose_installer(self.cluster.settings)
+
+    def for_next_plan(self, cluster: Cluster) -> Session:
+        """Return a session for ``cluster`` that shares the connections, and nothing that a plan or a run records."""
+        session = copy.copy(self)
+        session.cluster = cluster
+        session.installer = choose_installer(cluster.settings)
+        session.scratch = Path(tempfile.mkdtemp(dir=self.scratch))
+        session.exempt_from_checks = set()
+        session.machine_ids = {}
+        session.installed = set()
+        session.balancers_down = {}
+        session.rechecks = {}
+        return session
 
     def use(self, cluster: Cluster) -> None:
         """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""

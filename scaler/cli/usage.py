@@ -29,7 +29,7 @@ _SYNONYMS = {
 # The sections of scaler --help, in their order.
 SECTIONS = {
     "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
-    "Maintain": ("upgrade", "reboot", "repair", "defrag", "restore"),
+    "Maintain": ("apply", "upgrade", "reboot", "repair", "defrag", "restore"),
     "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot", "certs"),
     "API endpoint": ("set-endpoint", "add-loadbalancer", "remove-loadbalancer"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),

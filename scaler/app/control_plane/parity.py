@@ -40,11 +40,13 @@ class RunningHosts:
         if runs_etcd:
             components += (ETCD,)
         running_hosts = cluster.masters if becomes == "masters" else cluster.etcd
-        self._running_setups = setups.read_all(session.ssh, running_hosts, components)
+        leaving = _leaving_hosts(cluster, running_hosts)
+        staying = [host for host in running_hosts if host not in leaving]
+        self._running_setups = setups.read_all(session.ssh, staying, components)
         if becomes == "masters":
             _must_run_api_servers(self._running_setups)
         # A lost host cannot be read, but the comparison must still recognise its name and address.
-        lost_setups = [setups.Setup(host, setups.ControlPlaneSettings()) for host in lost]
+        lost_setups = [setups.Setup(host, setups.ControlPlaneSettings()) for host in (*lost, *leaving)]
         self._running_and_lost_setups = [*self._running_setups, *lost_setups]
         self._comparison = Comparison(self._running_and_lost_setups, cluster.settings.control_plane_may_differ)
         self._etcd_quotas = etcd_health.read_quotas(session.etcd) if runs_etcd else {}
@@ -100,6 +102,8 @@ class RunningHosts:
         settings_to_keep = []
         differences_by_setting = self._find_differences(planned)
         for component, setting in sorted(differences_by_setting):
+            if self._session.earlier_rounds.reconfigures(component):
+                continue
             differences_by_pair = differences_by_setting[component, setting]
             reference = self._choose_reference(component, setting, differences_by_pair, planned)
             for setup in (*self._running_setups, *planned):
@@ -179,7 +183,7 @@ class RunningHosts:
 
         Raises PreflightError if a ``new`` member would get a smaller quota than the largest of the running members.
         """
-        if not self._etcd_quotas:
+        if not self._etcd_quotas or self._session.earlier_rounds.reconfigures(ETCD):
             return
         installer = self._session.installer.masters
         quotas = dict(self._etcd_quotas)
@@ -196,6 +200,14 @@ class RunningHosts:
         if len(set(quotas.values())) > 1:
             listing = ", ".join(f"{name} {quota}" for name, quota in quotas.items())
             yield f"etcd's members differ in quota-backend-bytes ({listing}): writes stop when the smallest is reached"
+
+
+def _leaving_hosts(cluster: Cluster, running: Sequence[Host]) -> list[Host]:
+    """Return the ``running`` hosts that were moved to standby, unless all were: apply gives them no new settings."""
+    if cluster.listed is None or cluster.settings.adopted:
+        return []
+    leaving = [host for host in running if host.name not in cluster.listed.control_plane]
+    return leaving if len(leaving) < len(running) else []
 
 
 def _must_run_api_servers(masters: Sequence[Setup]) -> None:
@@ -244,4 +256,7 @@ def _parity_error(differences: Sequence[str], remedies: Remedies, settings_to_ke
         *remedies.lines(),
         "If a difference is intended, add the setting or the name to control_plane_may_differ.",
     ]
+    cluster = remedies.cluster
+    if not cluster.settings.adopted and cluster.listed is None:
+        hint_lines.append("If you have changed the inventory, give the running hosts its settings first: scaler apply")
     return PreflightError(message, hint="\n".join(hint_lines))

@@ -28,6 +28,7 @@ from scaler.model.status import MemberState
 from scaler.plan import health, quorum
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
 from scaler.plan.recipes import remove_master
+from scaler.plan.recipes.load_balancers import with_balancers
 from scaler.plan.recipes.remove_master import Removal
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
@@ -77,7 +78,8 @@ def inspect(
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     hosts = choose(cluster, names, group)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
-    remove_master.refuse_the_last(cluster, group, [host.name for host in hosts], joining=bool(joining))
+    with_new_balancers = with_balancers(cluster, session.earlier_rounds.joining("loadbalancers"))
+    remove_master.refuse_the_last(with_new_balancers, group, [host.name for host in hosts], joining=bool(joining))
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     remaining = without(session, hosts) if dead else session
     progress(f"reading cluster {cluster.name}, and watching etcd for {etcd_health.HOLD_SECONDS:g} s")
@@ -120,7 +122,8 @@ def inspect(
             )
         nodes = [host.name for host in hosts if group == "masters"]
         network = networks.may_leave(remaining, nodes, state, hosts if dead and cluster.has_stacked_etcd else ())
-        drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
+        gets_room = bool(joining) or session.earlier_rounds.adds_room(cluster)
+        drained = check_drain(session, state, nodes, drain, dead=dead, joining=gets_room)
         return Removal(
             hosts=tuple(ordered),
             voting=voting,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app.control_plane import etcd_clients, removal
+from scaler.app.inventory import running
 from scaler.errors import InputError
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_etcd, remove_master
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
+    from scaler.install.masters import Group
     from scaler.plan.plan import Plan
 
 
@@ -26,9 +28,13 @@ def plan_masters(
     progress: Callable[[str], None],
 ) -> Plan:
     """Inspect the cluster and the masters to remove, and return the plan; nothing is changed."""
-    leaving = removal.inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress)
+    leaving = _inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress)
     plan = remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even)
-    return session.with_checked_balancers(etcd_clients.add_to_plan(session, plan))
+    plan = etcd_clients.add_to_plan(session, plan)
+    if session.earlier_rounds.joining("loadbalancers"):
+        # The load balancers that take over cannot be checked before they exist.
+        return plan
+    return session.with_checked_balancers(plan)
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -53,8 +59,8 @@ def plan_members(
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
             hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",
         )
-    leaving = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
-    plan = remove_etcd.plan(cluster, leaving, allow_even=allow_even)
+    leaving = _inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
+    plan = remove_etcd.plan(session.cluster, leaving, allow_even=allow_even)
     return session.with_checked_balancers(etcd_clients.add_to_plan(session, plan))
 
 
@@ -62,3 +68,13 @@ def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], No
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
     names = [host.name for host in plan.hosts]
     return plan_members(session, names, allow_even=plan.allow_even, dead=bool(plan.dead), progress=progress)
+
+
+def _inspect(
+    session: Session, names: Sequence[str], *, group: Group, drain: Drain, dead: bool, progress: Callable[[str], None]
+) -> remove_master.Removal:
+    """Check the removal, also of lost hosts that were moved to standby, or after rounds that add hosts."""
+    if dead:
+        running.use_for_lost_hosts(session, names, group)
+    joining = session.earlier_rounds.joining(group)
+    return removal.inspect(session, names, group=group, drain=drain, dead=dead, progress=progress, joining=joining)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app.control_plane.balancer_checks import as_preflight_error
 from scaler.app.control_plane.endpoint import addresses_of
+from scaler.app.inventory import running
 from scaler.app.leaving_hosts import is_silent
 from scaler.app.load_balancers.checks import read_hosts
 from scaler.drivers import lb
@@ -37,10 +38,14 @@ _UNCHANGED = "nothing was changed"
 def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Callable[[str], None]) -> Plan:
     """Check the hosts in ``names`` and the remaining load balancers, and return the plan; nothing is changed."""
     session.require_local_files()
+    if dead:
+        running.use_for_lost_hosts(session, names, "loadbalancers")
     cluster = session.cluster
     must_be_possible(cluster, "remove-loadbalancer")
     named = {host.name: host for name in names if (host := cluster.host_named(name))}
     target = cluster.model_copy(update={"loadbalancers": tuple(hosts_except(cluster.loadbalancers, named))})
+    joining = session.earlier_rounds.joining("loadbalancers")
+    target = load_balancers.with_balancers(target, joining)
     members = [host for host in named.values() if host in cluster.loadbalancers]
     _must_keep_endpoint(target, members)
     progress("reading the load balancers")
@@ -49,7 +54,9 @@ def prepare(session: Session, names: Sequence[str], *, dead: bool, progress: Cal
     plan = load_balancers.removal(cluster, hosts, dead=dead)
     warnings = [each for host in hosts for each in _warnings(cluster, host, facts.get(host.name))]
     if members:
-        plan = load_balancers.removal(cluster, hosts, dead=dead, sets_peers=_check_remaining(session, target, plan))
+        # The load balancers that take over cannot be checked before they exist.
+        sets_peers = bool(joining) or _check_remaining(session, target, plan)
+        plan = load_balancers.removal(cluster, hosts, dead=dead, sets_peers=sets_peers)
         warnings += member_lists.balancer_warnings(plan, cluster, session.balancers_down)
         warnings += single_point_warnings(target)
     absent = tuple(name for name in names if cluster.host_named(name) not in hosts)

@@ -6,6 +6,7 @@ from functools import partial
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
+from scaler.app.inventory import running
 from scaler.app.runs import copies
 from scaler.engine import history
 from scaler.engine.lease import UNLOCK
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.engine.history import Run
     from scaler.model.inventory import Cluster, Host
+
+_OTHER_ROUNDS = "this finishes one round; for the others, with --prune if hosts are to leave, then run: scaler apply"
 
 
 def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
@@ -40,10 +43,10 @@ def _only_unfinished(all_runs: Sequence[Run]) -> Run:
     unfinished = history.unfinished(all_runs)
     # A journal that cannot be read counts only if there is no other.
     unfinished = [run for run in unfinished if not run.problem] or unfinished
-    running = [run for run in all_runs if run.running and run.is_copy]
-    if running and not unfinished:
+    elsewhere = [run for run in all_runs if run.running and run.is_copy]
+    if elsewhere and not unfinished:
         raise LockedError(
-            f"run {running[0].name} of {running[0].operator or 'another machine'} still holds the cluster's lease",
+            f"run {elsewhere[0].name} of {elsewhere[0].operator or 'another machine'} still holds the cluster's lease",
             hint=f"wait until it has ended; if its process no longer exists: {UNLOCK}",
         )
     if not unfinished:
@@ -63,6 +66,8 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
     intended = run.must_be_understood()
     if not isinstance(intended, Plan):
         raise InputError(f"run {run.name} changed pools of a managed cluster")
+    if intended.applies_inventory:
+        session.cluster = running.inspect(session).cluster
     others = history.changed_later(run, all_runs)
     current = partial(_listed_host, plan=intended) if run.is_copy else _current_host
     hosts = [current(session.cluster, host) for host in intended.hosts if host.name not in others]
@@ -86,6 +91,8 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         last = [(spec.step, name) for spec in intended.steps if spec.has("leaves-no-trace") for name in spec.hosts]
         foreign = {name for step, name in last if step not in intended.declared_steps(name)}
         hosts = [host for host in hosts if host.name not in foreign and not copies.why_unknown(session.cluster, host)]
+    if intended.applies_inventory:
+        missing = missing.model_copy(update={"warnings": (*missing.warnings, _OTHER_ROUNDS)})
     return _with_last_steps(missing, intended, run, hosts).model_copy(update={"resumes": run.name})
 
 

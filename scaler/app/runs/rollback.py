@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.control_plane import balancer_checks
+from scaler.app.inventory import running
 from scaler.app.runs import copies
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
@@ -68,6 +69,8 @@ def prepare(
 ) -> PreparedRollback:
     """Inspect the hosts that ``run`` changed, and return which of them can be rolled back; nothing is changed."""
     intended = _undoable_plan(run, all_runs)
+    if intended.applies_inventory:
+        session.cluster = running.inspect(session).cluster
     older_runs = [other for other in all_runs if other.order < run.order]
     before = history.earlier_runs(intended, older_runs)
     for earlier_run in before.all_runs():

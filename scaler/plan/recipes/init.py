@@ -26,8 +26,7 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
         raise InputError(
             f"{cluster.hosts_file}: init makes one master and one member of etcd, on the same host or on two; "
             f"groups 'masters' and 'etcd' have {len(cluster.masters)} and {len(cluster.etcd)} hosts",
-            hint="if this cluster exists, do not run init: see scaler status. For a new cluster put one host in each "
-            "group and the others in standby, run init, then add them with add-master and add-etcd",
+            hint="list at least one host in each of the two groups",
         )
     master, member = (cluster.masters[0].name,), (cluster.etcd[0].name,)
     steps = (

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
+_NOT_EDITED = "Record the change in the journal; the inventory has it already, and is not edited."
+
 
 class WriteInventory(NoUndo):
     """Ensure that the inventory has the hosts in their group."""
@@ -25,6 +27,8 @@ class WriteInventory(NoUndo):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
+        if plan.applies_inventory:
+            return [_NOT_EDITED]
         return [f"Add the host to the group '{plan.adds_to}' of the inventory."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -73,6 +77,8 @@ def move_hosts(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bo
 
     If the tool that installed the cluster uses the same inventory file, a new host gets the entry that this tool needs.
     """
+    if cluster.listed:
+        return cluster.hosts_digest
     tool = installer.tool_of(cluster)
     if tool is None or not installer.is_shared(cluster, tool):
         return inventory.move(cluster, hosts, group, write=write)
@@ -97,6 +103,8 @@ class RemoveFromInventory(NoUndo):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
+        if plan.applies_inventory:
+            return [_NOT_EDITED]
         if plan.removes_from == "loadbalancers":
             return ["Remove the host from the group 'loadbalancers' of the inventory; it keeps its other roles."]
         if plan.dead:
@@ -108,7 +116,7 @@ class RemoveFromInventory(NoUndo):
         cluster = context.cluster
         existing, dead = _kept_and_deleted(context.plan, cluster, hosts)
         groups = _groups_to_leave(context.plan, cluster)
-        digest = inventory.leave(cluster, existing, dead, groups)
+        digest = cluster.hosts_digest if cluster.listed else inventory.leave(cluster, existing, dead, groups)
         out = {host.name for host in hosts}
         lost = {host.name for host in dead}
         # The steps for the next host of this run need the updated cluster.
@@ -126,7 +134,7 @@ def check_removals(plan: Plan, cluster: Cluster) -> None:
     """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have left."""
     names_to_remove = set(plan.hosts_of("removes-from-inventory"))
     hosts = [host for host in plan.hosts if host.name in names_to_remove]
-    if hosts:
+    if hosts and not cluster.listed:
         # A removed host stays in the file, as a standby host or in its other groups. Only a lost host is deleted.
         kept_in_file, deleted_from_file = _kept_and_deleted(plan, cluster, hosts)
         groups_to_remove_from = _groups_to_leave(plan, cluster)

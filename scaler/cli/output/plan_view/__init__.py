@@ -28,15 +28,15 @@ if TYPE_CHECKING:
 __all__ = ["planned_edits", "show", "show_rollback"]
 
 
-def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
-    """Print ``plan`` to standard output, section by section.
+def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False, title: str = "") -> None:
+    """Print ``plan`` to standard output, section by section; ``title`` replaces the usual first line.
 
     With ``verbose``, print every step in place of a summary, and do not shorten lists of hosts.
     """
     view = view_of(plan, verbose=verbose)
     _show_hosts_already_in_wanted_state(view)
     if not plan.empty:
-        _show_heading(view, cluster)
+        _show_heading(view, cluster, title)
     _print(view.details())
     _show_warnings(view)
     if plan.empty:
@@ -64,10 +64,10 @@ def _show_hosts_already_in_wanted_state(view: ChangeView) -> None:
         out().print(f"{view.format_hosts(names)} {verb} {view.present_state()} already{ending}")
 
 
-def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster) -> None:
+def _show_heading(view: ChangeView, cluster: Cluster | CloudCluster, title: str) -> None:
     """Print the plan's title, its result and its hosts."""
     plan = view.plan
-    title = f"Plan: {plan.change} on cluster {plan.cluster}"
+    title = title or f"Plan: {plan.change} on cluster {plan.cluster}"
     resumed_run_id = plan.resumes
     if resumed_run_id:
         title += f", the rest of run {resumed_run_id}"

@@ -176,6 +176,8 @@ def _host_order(view: ChangeView) -> list[str]:
 def _step_label(plan: AnyPlan, spec: StepSpec) -> str:
     """Return the label of a step in the plan's summary, such as "catch up"; empty if the step is left out."""
     label = plan.kind.words_for(spec.step)
+    if getattr(plan, "applies_inventory", False) and spec.has("adds-to-inventory", "removes-from-inventory"):
+        return "record the change"
     if spec.has("runs-hooks"):
         if not spec.hooks:
             return ""

@@ -1,0 +1,317 @@
+"""Find the hosts that run in each group, for an inventory that was edited ahead of the cluster.
+
+The result is a ``Cluster`` on which the usual additions and removals can be planned. A listed host that the cluster
+lacks is on standby there, and a host on standby that still serves is in its group. A host that is off keeps its group.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+from urllib.parse import urlsplit
+
+from scaler.app.leaving_hosts import is_silent
+from scaler.app.load_balancers import direct_api
+from scaler.drivers import lb
+from scaler.engine import history
+from scaler.errors import InputError, ScalerError
+from scaler.facts import balancer_host
+from scaler.gateways import kube
+from scaler.gateways.inventory import fenced
+from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh import on_each
+from scaler.model import backend_lines, edited_files
+from scaler.plan.catalog.steps import has_tag
+from scaler.plan.plan import Plan
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.preflight.balancers import why_foreign
+from scaler.steps.base import hosts_except
+from scaler.steps.host_identity import read_identity
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping
+
+    from scaler.app.session import Session
+    from scaler.facts.balancer_host import BalancerFacts
+    from scaler.model.etcd import Member
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState
+
+# In the order in which hosts are added.
+ACTIVE_GROUPS = ("loadbalancers", "etcd", "masters", "workers")
+# The timeout for hosts that are not expected to serve; many of them may be off.
+_PROBE_SECONDS = 10.0
+
+
+class OpenChange(NamedTuple):
+    """The unfinished ``run`` in which a host joins or leaves ``group``; ``advice`` says how to end that run."""
+
+    run: str
+    group: str
+    joins: bool
+    advice: str
+
+
+class RunningCluster(NamedTuple):
+    """The ``cluster`` with the hosts that run in each group, and the ``listed`` one of the inventory.
+
+    By name, ``unverified`` has the reason why the role of a host could not be read, and ``unknown`` describes the Nodes
+    and etcd members that the inventory does not have.
+    """
+
+    cluster: Cluster
+    listed: Cluster
+    state: ClusterState
+    open_changes: dict[str, OpenChange]
+    unverified: dict[str, str]
+    unknown: dict[str, str]
+
+
+def inspect(session: Session) -> RunningCluster:
+    """Read the Nodes, etcd's members, the API servers and the load balancers; nothing is changed."""
+    if not session.has_api:
+        # The load balancers may be lost, and about to be replaced.
+        direct_api.connect(session)
+    return _RoleFinder(session).inspect()
+
+
+def use_for_lost_hosts(session: Session, names: Collection[str], group: str) -> None:
+    """Let ``session`` work on the hosts that run, if the lost hosts ``names`` were moved from ``group`` to standby."""
+    cluster = session.cluster
+    hosts = [host for host in map(cluster.host_named, names) if host in cluster.waiting()]
+    if cluster.listed or not session.has_api or len(hosts) != len(names):
+        return
+    running = inspect(session).cluster
+    if any(host in getattr(running, group) for host in hosts):
+        session.cluster = running
+
+
+def names_by_group(cluster: Cluster) -> dict[str, set[str]]:
+    """Return the names of the hosts in each group but standby; a master does not count as a worker."""
+    names = {group: names_of(getattr(cluster, group)) for group in ACTIVE_GROUPS}
+    names["workers"] -= names["masters"]
+    return names
+
+
+def names_of(hosts: Iterable[Host]) -> set[str]:
+    """Return the names of ``hosts``."""
+    return {host.name for host in hosts}
+
+
+def with_groups(listed: Cluster, names: Mapping[str, set[str]]) -> Cluster:
+    """Return the cluster whose groups have the hosts ``names``, with all other hosts of ``listed`` on standby."""
+    # Other installers list masters among the workers, too.
+    masters_among_workers = names["masters"] & names_of(listed.masters) & names_of(listed.workers)
+    names = {**names, "workers": (names["workers"] - names["masters"]) | masters_among_workers}
+    groups = {}
+    active: set[str] = set()
+    for group in ACTIVE_GROUPS:
+        # Keepalived's priorities follow the order in the group.
+        in_order = {host.name: host for host in getattr(listed, group)} | listed.hosts()
+        groups[group] = tuple(host for host in in_order.values() if host.name in names[group])
+        active |= names[group]
+    standby = tuple(hosts_except(listed.hosts().values(), active))
+    return listed.model_copy(update={**groups, "standby": standby, "listed": listed})
+
+
+def groups_changed_by(plan: Plan, host: Host, *, has_stacked_etcd: bool) -> set[str]:
+    """Return the groups that ``host`` joins or leaves in ``plan``; a master can have further roles."""
+    leaves = plan.removes(host)
+    group = plan.removes_from if leaves else plan.adds_to
+    groups: set[str] = {group} if group else set()
+    if group == "masters" and has_stacked_etcd:
+        groups.add("etcd")
+    if group == "masters" and (leaves or host.name in plan.hosts_of("adds-balancer")):
+        groups.add("loadbalancers")
+    return groups
+
+
+class _RoleFinder:
+    """Collects the evidence for the roles of the inventory's hosts."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._listed = session.cluster.listed or session.cluster
+        self._hosts = self._listed.hosts()
+        self._state = kube.inspect(session.kube)
+        # A fenced host may have returned with the cluster's old data.
+        self._fenced = fenced.read(self._listed)
+        self._unverified: dict[str, str] = {}
+        self._unknown = {node.name: "a Node" for node in self._state.nodes if node.name not in self._hosts}
+        self._open_changes: dict[str, OpenChange] = {}
+
+    def inspect(self) -> RunningCluster:
+        nodes = [node for node in self._state.nodes if node.name in self._hosts]
+        joined_nodes = {node.name for node in nodes if RUN_ANNOTATION not in node.metadata.annotations}
+        # People also give the label of a master to workers.
+        labelled = {node.name for node in nodes if node.is_master} - names_of(self._listed.working())
+        masters = self._read_api_servers() | (labelled & joined_nodes)
+        members = self._read_members(masters)
+        has_stacked_etcd = self._listed.has_stacked_etcd and not members.isdisjoint(masters)
+        if has_stacked_etcd:
+            masters |= members
+        else:
+            masters |= self._find_stopped_masters(masters, joined_nodes)
+        names = {"masters": masters, "etcd": members, "workers": joined_nodes - masters}
+        names["loadbalancers"] = self._read_balancers()
+        self._follow_open_runs(names, has_stacked_etcd=has_stacked_etcd)
+        if not names["masters"]:
+            raise InputError(
+                f"none of the masters that run is in {self._listed.hosts_file}",
+                hint="list them under 'masters', or under 'standby' to remove them; nothing was changed",
+            )
+        cluster = with_groups(self._listed, names)
+        return RunningCluster(cluster, self._listed, self._state, self._open_changes, self._unverified, self._unknown)
+
+    def _read_api_servers(self) -> set[str]:
+        """Return the hosts behind the Service kubernetes; if it names none, the listed masters that answer."""
+        client = self._session.kube
+        addresses: set[str] = set()
+        with suppress(ScalerError):
+            endpoints = client.find(kube.resources.ENDPOINTS, "kubernetes", namespace="default") or {}
+            for subset in endpoints.get("subsets") or ():
+                addresses.update(address["ip"] for address in subset.get("addresses") or ())
+        addresses -= self._fenced.keys()
+        # API servers can advertise the address of their load balancer.
+        addresses -= {host.address for host in self._listed.loadbalancers if host not in self._listed.masters}
+        if serving := {name for name, host in self._hosts.items() if host.address in addresses}:
+            return serving
+
+        def read_version(host: Host) -> str:
+            return client.at(self._listed.settings.endpoint_for(host, master=True)).within(5).version()
+
+        results = on_each([host for host in self._listed.masters if host.address not in self._fenced], read_version)
+        return {name for name, result in results.items() if not isinstance(result, ScalerError)}
+
+    def _find_stopped_masters(self, known: set[str], joined_nodes: set[str]) -> set[str]:
+        """Return the listed masters that may be down, where neither etcd nor a Node's label shows the masters."""
+        doubtful = hosts_except(self._listed.masters, known)
+        if self._listed.settings.masters_are_nodes:
+            doubtful = [host for host in doubtful if host.name in joined_nodes]
+        stopped = set()
+        for name, result in on_each(doubtful, lambda host: read_identity(self._session.ssh, host, "masters")).items():
+            if isinstance(result, ScalerError):
+                self._unverified[name] = result.with_hint
+                stopped.add(name)
+            elif result.claim is not None:
+                stopped.add(name)
+        return stopped
+
+    def _read_members(self, masters: set[str]) -> set[str]:
+        """Return the hosts that are voting members of etcd; if no member answers, those that are likely to be."""
+        listed = self._listed
+        if not listed.etcd:
+            return set()
+        candidates = [host for host in (*listed.etcd, *listed.waiting()) if host.address not in self._fenced]
+        if listed.has_stacked_etcd:
+            candidates = [host for host in candidates if host.name in masters]
+        errors = []
+        for host in candidates:
+            try:
+                return self._match_members(self._session.etcd_on(host).members())
+            except ScalerError as e:
+                errors.append(e)
+        assumed = names_of(candidates if listed.has_stacked_etcd else listed.etcd)
+        # On some adopted clusters, scaler has no access to etcd and changes only workers.
+        if errors and "add-master" not in listed.settings.refused_commands:
+            self._unverified |= dict.fromkeys(assumed, f"etcd's members cannot be read: {errors[0].with_hint}")
+        return assumed
+
+    def _match_members(self, members: Iterable[Member]) -> set[str]:
+        """Return the hosts of the voting ``members``, by their peer URLs or else by their names."""
+        name_by_alias: dict[str | None, str] = {}
+        for host in self._hosts.values():
+            name_by_alias |= dict.fromkeys(host.aliases, host.name)
+        names = set()
+        for member in members:
+            aliases = [*(urlsplit(url).hostname for url in member.peer_urls), member.name]
+            name = next((name_by_alias[alias] for alias in aliases if alias in name_by_alias), "")
+            if not name:
+                self._unknown[member.called] = "a member of etcd"
+            elif not member.learner:
+                names.add(name)
+        return names
+
+    def _read_balancers(self) -> set[str]:
+        """Return the hosts that have a load balancer for the endpoint; a listed one that does not answer counts."""
+        listed = self._listed
+        settings = listed.settings
+        if settings.balancer_on_each_node or settings.loadbalancer == "external":
+            return names_of(listed.loadbalancers)
+
+        def read(name: str) -> BalancerFacts:
+            return balancer_host.inspect(self._session.ssh, self._hosts[name], settings)
+
+        balancers = set()
+        peers: set[str] = set()
+        for name, result in run_each([host.name for host in listed.loadbalancers], read).items():
+            if isinstance(result, ScalerError):
+                self._unverified[name] = result.with_hint
+                balancers.add(name)
+            elif self._has_balancer(result):
+                peers.update(edited_files.peers(result.files.get("keepalived", "")))
+                balancers.add(name)
+        peers -= self._fenced.keys()
+
+        # A host of a pool is meant to be a worker, so it is contacted only if Keepalived names it.
+        spares = [host for host in listed.standby if not host.pool or host.address in peers]
+        others = sorted(names_of((*listed.masters, *spares)) - names_of(listed.loadbalancers))
+        if not others or not (listed.loadbalancers or settings.vip):
+            return balancers
+        for name, result in run_each(others, read, seconds=_PROBE_SECONDS).items():
+            host = self._hosts[name]
+            if isinstance(result, ScalerError):
+                serves = is_silent(result) and host.address in peers
+            else:
+                serves = self._serves_endpoint(host, result)
+            if serves:
+                balancers.add(name)
+        return balancers
+
+    def _has_balancer(self, facts: BalancerFacts) -> bool:
+        """Return whether a listed host has a load balancer, which may be stopped or another installer's."""
+        settings = self._listed.settings
+        if facts.installed:
+            return True
+        has_backends = bool(backend_lines.hosts(facts.files.get(lb.own_program(settings), "")))
+        return settings.adopted and (has_backends or settings.api_port in facts.ports)
+
+    def _serves_endpoint(self, host: Host, facts: BalancerFacts) -> bool:
+        """Return whether ``host`` has scaler's load balancer for this cluster, and not for a former endpoint."""
+        settings = self._listed.settings
+        if not facts.installed or why_foreign(self._listed, host, facts):
+            return False
+        if settings.vip:
+            return f" {settings.vip}/" in facts.files.get("keepalived", "")
+        return settings.api_port in facts.ports_of(lb.own_program(settings))
+
+    def _follow_open_runs(self, names: dict[str, set[str]], *, has_stacked_etcd: bool) -> None:
+        """Give each host of an unfinished addition or removal the groups that it had before that run."""
+        all_runs = history.runs(self._listed.name)
+        known_runs = history.History(all_runs)
+        for name, open_runs in history.open_runs_by_host(all_runs).items():
+            run = open_runs[-1]
+            plan = run.plan
+            if name not in self._hosts or not isinstance(plan, Plan) or plan.kind.effect != "membership":
+                continue
+            groups = groups_changed_by(plan, plan.host(name), has_stacked_etcd=has_stacked_etcd)
+            joins = not plan.is_leaving(name)
+            main_group = plan.adds_to if joins else plan.removes_from
+            self._open_changes[name] = OpenChange(run.name, main_group, joins, known_runs.next_step(run))
+            if joins:
+                for group in groups:
+                    names[group].discard(name)
+                if main_group == "masters":
+                    self._restore_worker(names["workers"], name, plan)
+            elif not any(has_tag(step, "removes-from-inventory") for step in run.completed.get(name, ())):
+                # Not every master that leaves is a load balancer.
+                for group in (groups - {"loadbalancers"}) | {main_group}:
+                    names[group].add(name)
+
+    @staticmethod
+    def _restore_worker(workers: set[str], name: str, plan: Plan) -> None:
+        """Count the future master ``name`` among the ``workers`` only if ``plan`` promotes it."""
+        if name in plan.hosts_of("drains"):
+            workers.add(name)
+        else:
+            workers.discard(name)

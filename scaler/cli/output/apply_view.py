@@ -1,0 +1,125 @@
+"""Print the plan and the result of all rounds of ``scaler apply``, and the differences that --check finds."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from scaler.app.change_view import format_count
+from scaler.app.inventory.running import names_by_group
+from scaler.cli.output import outcome, plan_view, renewal_notice
+from scaler.cli.output.console import out, paragraph
+from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
+from scaler.model.summaries import as_lines, by_host, shown
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.cli.output.report import Report
+    from scaler.maintenance.apply.rounds import ApplyResult
+    from scaler.model.inventory import Cluster
+    from scaler.plan.plan import CombinedPlan
+
+_LABELS = {"masters": "masters", "etcd": "etcd members", "loadbalancers": "load balancers", "workers": "workers"}
+
+
+def show_plan(plan: CombinedPlan, clusters: Sequence[Cluster], *, verbose: bool) -> None:
+    """Print each round of ``plan``; ``clusters`` has the cluster before each round, and after the last one."""
+    console = out()
+    if plan.rounds:
+        rounds = format_count(len(plan.rounds), "round")
+        console.print(f"Plan: apply on cluster {plan.cluster}, in {rounds}", style="bold")
+    arrow = "->" if console.options.ascii_only else "→"
+    counts = ", ".join(_changed_counts(clusters[0], clusters[-1], arrow))
+    if counts and len(plan.rounds) > 1:
+        paragraph(console, f"Result: {counts}", "bold")
+    for number, (part, cluster) in enumerate(zip(plan.rounds, clusters, strict=False), start=1):
+        console.print()
+        subject = part.change if part.kind.group else "settings"
+        plan_view.show(part, cluster, verbose=verbose, title=f"Round {number}: {subject}")
+    if plan.rounds and (plan.warnings or plan.skipped):
+        console.print()
+    for warning in plan.warnings:
+        paragraph(console, f"warning: {warning}", "yellow")
+    for line in shown(_host_lines(plan.skipped), verbose=verbose).splitlines():
+        paragraph(console, f"left out: {line}", "yellow")
+
+
+def _changed_counts(before: Cluster, after: Cluster, arrow: str) -> Iterator[str]:
+    """Yield a text like "workers 2 → 3" for each group whose hosts change."""
+    old = names_by_group(before)
+    new = names_by_group(after)
+    for group, label in _LABELS.items():
+        if old[group] != new[group]:
+            yield f"{label} {len(old[group])} {arrow} {len(new[group])}"
+
+
+def report_result(report: Report, result: ApplyResult, cluster: Cluster, *, plan_only: bool) -> None:
+    """Report all runs as one result."""
+    data = _result_data(result)
+    expiries = [renewal_notice.earliest_expiry(cluster, run) for _, run in result.runs]
+    earliest_expiry = min(filter(None, expiries), default=None)
+    if earliest_expiry:
+        data["renew_before"] = earliest_expiry.isoformat()
+
+    def show() -> None:
+        for _, run in result.runs:
+            outcome.show(run, verbose=report.verbose)
+        if earliest_expiry:
+            renewal_notice.show(cluster, earliest_expiry)
+        if result.plan.empty and not result.skipped:
+            out().print(f"cluster {cluster.name}: nothing to do")
+
+    report.result(data, show, None if plan_only else _error(result))
+
+
+def _result_data(result: ApplyResult) -> dict[str, Any]:
+    """Return the keys of a single change, with the hosts, warnings and measures of all runs."""
+    data = outcome.data(result.plan, None, {}) | {"runs": [], "skipped": result.skipped}
+    for plan, run in result.runs:
+        part = outcome.data(plan, run, {})
+        for key in ("added", "removed", "configured", "repaired", "warnings"):
+            data[key] = list(dict.fromkeys([*data[key], *part.get(key, ())]))
+        for key in ("failed", "left", "later", "measures"):
+            data[key] |= part[key]
+        for step, seconds in part["seconds"].items():
+            data["seconds"][step] = round(data["seconds"].get(step, 0) + seconds, 3)
+        data["changed"] |= part["changed"]
+        data["run"] = run.run
+        data["runs"].append(run.run)
+    return data
+
+
+def _error(result: ApplyResult) -> ScalerError | None:
+    """Return the error that ends the command: PartialError if hosts were left out, or succeeded before a failure."""
+    outcomes = [run for _, run in result.runs]
+    error = result.error
+    if outcomes and not error:
+        error = outcome.error(outcomes[-1], {})
+    left_out = as_lines(["left out:", _host_lines(result.skipped)]) if result.skipped else ""
+    if error is None:
+        return PartialError(left_out, hint="fix the cause, then run the same command again") if left_out else None
+    error.message = as_lines([error.message, left_out])
+    if isinstance(error, AbortedError) or not any(run.succeeded for run in outcomes):
+        return error
+    if result.error:
+        return PartialError(as_lines(["the earlier rounds are done; in the next one:", error.message]), hint=error.hint)
+    return PartialError(error.message, hint=error.hint)
+
+
+def report_differences(report: Report, cluster: str, reasons: Mapping[str, str]) -> None:
+    """Report the result of --check; ``reasons`` has the hosts that differ, or could not be compared."""
+    data = {"changed": False, "differs": list(reasons), "differences": dict(reasons), "warnings": []}
+    if not reasons:
+        report.result(data, lambda: out().print(f"cluster {cluster} matches its inventory"))
+        return
+    message = as_lines([f"cluster {cluster} differs from its inventory:", _host_lines(reasons)])
+    report.result(data, lambda: None, DiffersError(message, hint="see the changes: scaler apply --plan"))
+
+
+def _host_lines(reasons: Mapping[str, str]) -> str:
+    """Return a line for each host; many similar lines have one summary."""
+    lines = {}
+    for name, reason in reasons.items():
+        prefix = f"{name}: "
+        lines[name] = prefix + reason.removeprefix(prefix)
+    return by_host(lines.items())

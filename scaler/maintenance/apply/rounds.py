@@ -1,0 +1,197 @@
+"""Confirm the plan of all rounds once, and run them until one fails."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.app.change import Proposal
+from scaler.app.inventory.running import groups_changed_by, names_by_group, with_groups
+from scaler.errors import GuardError, PartialError, ScalerError
+from scaler.gateways import inventory
+from scaler.maintenance.apply.inventory import read_differences, settings_digests
+from scaler.maintenance.apply.planning import RoundPlanner
+from scaler.model.summaries import host_list, shown
+from scaler.plan.recipes.prepare_hosts import planned_preparations
+from scaler.steps.control_plane.move_endpoint import with_endpoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from scaler.app.change import Change
+    from scaler.app.runs.commit import Committer
+    from scaler.app.session import Session
+    from scaler.engine.run import Outcome
+    from scaler.maintenance.apply.planning import ApplyOptions, PlannedRound
+    from scaler.model.inventory import Cluster
+    from scaler.plan.plan import CombinedPlan, Plan
+
+_PLAN_AGAIN = "run the same command again: it plans the rest"
+
+
+@dataclass
+class ApplyResult:
+    """The ``runs`` of the command, and the ``error`` that prevented a further one; ``plan`` is the first one shown."""
+
+    plan: CombinedPlan
+    runs: list[tuple[Plan, Outcome]] = field(default_factory=list)
+    skipped: dict[str, str] = field(default_factory=dict)
+    error: ScalerError | None = None
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether a round has failed, or could not begin."""
+        return self.error is not None or any(outcome.failed for _, outcome in self.runs)
+
+
+@dataclass
+class Applier:
+    """Applies the inventory of ``session``; ``show`` prints a plan, given the cluster before each of its rounds."""
+
+    change: Change
+    session: Session
+    options: ApplyOptions
+    show: Callable[[CombinedPlan, Sequence[Cluster]], None]
+
+    def apply(self) -> ApplyResult:
+        """Plan, confirm and run all rounds; an error is raised only if no run has ended before it."""
+        planner = self._new_planner()
+        result = ApplyResult(planner.plan_all())
+        try:
+            self._carry_out(planner, result.plan, result)
+            while planner.is_partial and result.runs and not result.has_failed:
+                self.session.begin_planning()
+                planner = self._new_planner()
+                rest = planner.plan_all()
+                result.skipped = dict(rest.skipped)
+                if rest.empty:
+                    break
+                self._must_be_able_to_continue(rest, result)
+                self._carry_out(planner, rest, result)
+        except ScalerError as e:
+            if not result.runs:
+                raise
+            result.error = e
+        return result
+
+    def _new_planner(self) -> RoundPlanner:
+        report = self.change.report
+        differences = read_differences(self.session, report)
+        self.session.cluster = differences.running.cluster
+        return RoundPlanner(self.session, differences, self.options, report.say)
+
+    def _must_be_able_to_continue(self, rest: CombinedPlan, result: ApplyResult) -> None:
+        """Refuse a second plan that --expect has not covered, or that repeats a run."""
+        if self.change.options.expect:
+            raise PartialError(
+                "the control plane is complete; the other changes were not in the reviewed plan",
+                hint="review them with --plan",
+            )
+        if any(plan.steps == rest.rounds[0].steps for plan, _ in result.runs):
+            raise PartialError("the last run had no lasting effect", hint="scaler status")
+
+    def _carry_out(self, planner: RoundPlanner, plan: CombinedPlan, result: ApplyResult) -> None:
+        """Check and confirm ``plan``, run its rounds, and commit the inventory."""
+        change = self.change
+        session = self.session
+        result.skipped = dict(plan.skipped)
+        # Each combined plan needs its own confirmation.
+        change.first_plan = None
+        change.must_allow(session, plan)
+        _, committer = change.check_inventory(session, plan)
+        clusters = [session.cluster]
+        for planned in planner.rounds:
+            change.check_round(planned.session, planned.plan)
+            session.machine_ids |= planned.session.machine_ids
+            clusters.append(_cluster_after(clusters[-1], planned.plan))
+        digests = settings_digests(session.cluster, plan)
+        printer = partial(self.show, plan, clusters)
+        proposal = Proposal(plan, run=None, needs_confirmation=not plan.empty, actions=digests, custom_printer=printer)
+        change.confirm_and_run(session, proposal)
+        if change.options.plan_only:
+            return
+        try:
+            self._run_rounds(planner, plan, digests, result, committer)
+        finally:
+            if committer and (result.runs or plan.empty):
+                change.commit(committer)
+
+    def _run_rounds(
+        self,
+        planner: RoundPlanner,
+        plan: CombinedPlan,
+        digests: dict[str, str],
+        result: ApplyResult,
+        committer: Committer | None,
+    ) -> None:
+        for number, confirmed in enumerate(planner.rounds, start=1):
+            names = [host.name for host in confirmed.plan.hosts]
+            if result.has_failed:
+                result.skipped |= dict.fromkeys(names, "an earlier round failed")
+                continue
+            title = f"round {number} of {len(planner.rounds)}"
+            self.change.report.say(f"{title}: {confirmed.plan.change} {shown(host_list(names))}")
+            if settings_digests(self.session.cluster, plan) != digests:
+                raise GuardError("a file that new nodes get was changed after the plan", hint=_PLAN_AGAIN)
+            current = confirmed if number == 1 else self._plan_again(planner, confirmed)
+            result.skipped |= current.plan.skipped
+            if not current.plan.empty:
+                outcome = self.change.run_round(current.session, current.plan, committer)
+                result.runs.append((current.plan, outcome))
+            self._follow(current)
+
+    def _plan_again(self, planner: RoundPlanner, confirmed: PlannedRound) -> PlannedRound:
+        """Plan a later round on the cluster that the earlier ones have left; refuse what was not confirmed."""
+        session = self.session.for_next_plan(self.session.cluster)
+        session.begin_planning()
+        plan = planner.plan_round(session, confirmed.request)
+        current = confirmed._replace(plan=plan, session=session)
+        if surprises := list(_unconfirmed_changes(current, confirmed)):
+            raise GuardError("\n".join(["the cluster has changed since the plan:", *surprises]), hint=_PLAN_AGAIN)
+        return current
+
+    def _follow(self, finished: PlannedRound) -> None:
+        """Give the session the cluster as the ``finished`` round has left it."""
+        cluster = self.session.cluster
+        for move in finished.plan.endpoint_moves:
+            if move.setting == "api_endpoint" and cluster.listed:
+                # The run has written the variable, maybe into the file of hosts.
+                digest = inventory.digest(cluster.hosts_file)
+                listed = with_endpoint(cluster.listed, move.new).model_copy(update={"hosts_digest": digest})
+                cluster = with_groups(listed, names_by_group(cluster))
+        self.session.cluster = _cluster_after(cluster, finished.plan)
+
+
+def _cluster_after(cluster: Cluster, plan: Plan) -> Cluster:
+    """Return ``cluster`` with the hosts that ``plan`` adds, and without those that it removes."""
+    names = names_by_group(cluster)
+    for host in plan.hosts:
+        for group in groups_changed_by(plan, host, has_stacked_etcd=cluster.has_stacked_etcd):
+            if plan.removes(host):
+                names[group].discard(host.name)
+            else:
+                names[group].add(host.name)
+    return with_groups(cluster.listed or cluster, names)
+
+
+def _unconfirmed_changes(current: PlannedRound, confirmed: PlannedRound) -> Iterator[str]:
+    """Yield a line for each way in which a round that was planned again exceeds the ``confirmed`` one."""
+    before = _effects_by_host(confirmed)
+    for label, effects in _effects_by_host(current).items():
+        for name, effect in effects.items():
+            if before[label].get(name) != effect:
+                yield f"{name}: its {label} is not as planned"
+
+
+def _effects_by_host(planned: PlannedRound) -> dict[str, Mapping[str, object]]:
+    """Return the parts of a plan that the operator has confirmed for each host, by their names in a message."""
+    plan = planned.plan
+    return {
+        "machine ID": planned.session.machine_ids,
+        "identity": plan.identities,
+        "preparation": planned_preparations(plan),
+        "drain": dict.fromkeys(plan.hosts_of("drains"), True),
+        "change of settings": plan.settings_change.hosts if plan.settings_change else {},
+        "change of labels and taints": plan.marks_changes,
+    }
