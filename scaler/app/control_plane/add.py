@@ -9,6 +9,7 @@ from scaler.app.control_plane import addition, etcd_clients, promotion
 from scaler.app.control_plane.endpoint import addresses_of
 from scaler.app.control_plane.repair import plan_repair
 from scaler.app.load_balancers import checks as load_balancer_checks
+from scaler.app.workers import outdated_settings
 from scaler.errors import InputError
 from scaler.plan import file_sources
 from scaler.plan.membership import RowKind
@@ -79,6 +80,7 @@ def plan_new_masters(
         rejoins=snapshot.rejoins,
     )
     plan = dns_spread.add_to_join_plan(session, plan)
+    plan = outdated_settings.add_to_plan(session, snapshot.state, plan)
     plan = promotion.add_to_plan(session, snapshot.state, plan, drain or Drain())
     # Choose the running workers from which the new hosts get binaries and images.
     plan = file_sources.add_to_plan(session.cluster, snapshot.state, plan)

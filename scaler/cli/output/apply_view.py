@@ -77,7 +77,7 @@ def _result_data(result: ApplyResult) -> dict[str, Any]:
     data = outcome.data(result.plan, None, {}) | {"runs": [], "skipped": result.skipped}
     for plan, run in result.runs:
         part = outcome.data(plan, run, {})
-        for key in ("added", "removed", "configured", "repaired", "warnings"):
+        for key in ("added", "removed", result.plan.result, "repaired", "warnings"):
             data[key] = list(dict.fromkeys([*data[key], *part.get(key, ())]))
         for key in ("failed", "left", "later", "measures"):
             data[key] |= part[key]

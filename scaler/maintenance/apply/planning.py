@@ -53,7 +53,7 @@ class PlannedRound(NamedTuple):
 class RoundPlanner:
     """Plans the ``rounds``; ``skipped`` has the reason for each host that needs a change and does not get it.
 
-    If it ``is_partial``, the rounds only finish a change of the control plane, before which nothing else can be planned.
+    If it ``is_partial``, the rounds only complete the control plane; nothing else can be planned before that.
     """
 
     def __init__(
