@@ -15,6 +15,7 @@ import jinja2
 
 from scaler import assets
 from scaler.errors import InputError
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.local import safe_yaml
 from scaler.install import workers
 from scaler.install.role_variables import RoleVariables
@@ -105,7 +106,10 @@ def render(cluster: Cluster, host: Host, bundle: BundleName, own_variables: Mapp
     ``own_variables`` override the inventory. They are the values that the host's installation chose, like its pod CIDR
     and its profile. Without them, the host is rendered as one of a new cluster.
     """
-    variables = RoleVariables(defaults_of(bundle), _given_variables(cluster, host) | dict(own_variables))
+    given = _given_variables(cluster, host)
+    if bundle == "worker":
+        given |= node_inputs.read(cluster, host)
+    variables = RoleVariables(defaults_of(bundle), given | dict(own_variables))
     roles = roles_of(bundle)
     if bundle == "master" and not variables["etcd_wanted"]:
         roles = tuple(role for role in roles if role != "etcd")

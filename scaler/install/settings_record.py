@@ -44,13 +44,14 @@ def digest(cluster: Cluster, host: Host, *, master: bool) -> str:
     """Return the annotation for a Node that has the inventory's settings; a master's includes its control plane."""
     bundles: tuple[role_files.BundleName, ...] = ("worker", "master") if master else ("worker",)
     defaults = recorded_defaults(bundles)
-    variables = cluster.settings.model_dump(mode="json", include=set(defaults)) | cluster.variables_of(host)
+    variables = cluster.settings.model_dump(mode="json", include=set(defaults))
+    variables |= cluster.variables_of(host, master=master)
     recorded = {}
     for name, value in variables.items():
         is_for_other_hosts = name.startswith("etcd_") and not cluster.has_stacked_etcd
         # Defaults are left out, so that a release with a new variable does not change the digest.
         if name in defaults and value != defaults[name] and not is_for_other_hosts:
-            recorded[name] = _portable(name, value)
+            recorded[name] = _recorded_value(name, value)
     revisions = [TEMPLATE_REVISIONS[bundle] for bundle in bundles]
     text = json.dumps([revisions, recorded], sort_keys=True)
     return PREFIX + hashlib.sha256(text.encode()).hexdigest()[:16]
@@ -77,14 +78,23 @@ def recorded_defaults(bundles: tuple[role_files.BundleName, ...]) -> dict[str, A
     return {name: value for name, value in defaults.items() if not name.startswith("_") and name not in NOT_RECORDED}
 
 
-def _portable(name: str, value: object) -> object:
-    """Return the value of a variable, or of a key in one, without secrets and without paths on this machine."""
-    if isinstance(value, dict) and name.endswith("_files"):
+def _recorded_value(name: str, value: object) -> object:
+    """Return the value of a variable without secrets and without paths on this machine."""
+    if isinstance(value, dict) and name in {"etcd_files", "kube_apiserver_files"}:
         return sorted(value)
+    if isinstance(value, dict) and name == "worker_files":
+        return {path: file["mode"] for path, file in value.items()}
+    if isinstance(value, dict) and name == "registries":
+        return {registry: ["ca" in access, access.get("username")] for registry, access in value.items()}
+    return _without_secrets(name, value)
+
+
+def _without_secrets(name: str, value: object) -> object:
+    """Hide the passwords and tokens in the ``value`` of the variable or key ``name``."""
     if isinstance(value, dict):
-        return {key: _portable(key, inner) for key, inner in value.items()}
+        return {key: _without_secrets(key, inner) for key, inner in value.items()}
     if isinstance(value, list):
-        return [_portable(name, inner) for inner in value]
+        return [_without_secrets(name, inner) for inner in value]
     if not isinstance(value, bool) and redaction.SECRET_NAME.search(name):
         return redaction.HIDDEN
     if isinstance(value, str):

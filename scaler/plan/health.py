@@ -421,13 +421,16 @@ def _inventory(status: Status) -> Iterator[Problem]:
 
 
 def _if_foreign(node: NodeSnapshot) -> str:
+    pruning = ""
+    if node.inventory_address:
+        pruning = "; or, if you moved it to standby to remove it: scaler apply --prune --plan"
     if not set(node.roles).isdisjoint(MASTER_ROLES):
-        return "the Node has the control-plane role: put it under 'masters' in the inventory"
+        return f"the Node has the control-plane role: put it under 'masters' in the inventory{pruning}"
     if not node.inventory_address and not node.address:
         return (
             f"no kubelet has ever reported for this Node; if it has no host: scaler kubectl -- delete node {node.name}"
         )
-    return f"smoke-test the node and add it to the inventory: {_add_node(node)}"
+    return f"smoke-test the node and add it to the inventory: {_add_node(node)}{pruning}"
 
 
 def _add_node(node: NodeSnapshot) -> str:
@@ -492,9 +495,10 @@ def _services(status: Status) -> Iterator[Problem]:
 
 def _membership(status: Status) -> Iterator[Problem]:
     for difference in status.differences:
-        otherwise = "finish an unfinished run (scaler runs list), or correct the inventory or the cluster"
-        if any(master.name in status.missing_nodes for master in status.masters):
-            otherwise += "; to add the hosts that only the inventory has: scaler apply --plan"
+        otherwise = (
+            "finish an unfinished run (scaler runs list), or correct the inventory or the cluster; "
+            "if you have edited the inventory to add or remove hosts: scaler apply --prune --plan"
+        )
         yield Problem(
             message=f"control-plane membership is inconsistent: {difference}",
             next=status.repairs.get(difference, otherwise),

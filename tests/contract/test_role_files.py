@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.gateways.ansible.playbooks import RunnerPlaybooks
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.local.files import private_directory
 from scaler.install import role_files
 from scaler.model.inventory import Connection, Host
 from scaler.steps.base import run_playbook
+from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes
 
 if TYPE_CHECKING:
@@ -32,6 +34,7 @@ VARIABLES: dict[str, Any] = {
     "kubelet_environment": ["NOTE=ü {{ x }}"],
     "kube_proxy_config": {"iptables": {"syncPeriod": "1m"}},
     "host_sysctls": ["vm.swappiness = 1"],
+    "containerd_config": {"debug": {"level": "{{ warn }}"}},
     "host_modules": [],
     "operating_system": "rhel",
     "etcd_config": {"quota-backend-bytes": 4 << 30},
@@ -54,7 +57,14 @@ def playbooks() -> Iterator[RunnerPlaybooks]:
 def many_settings(directory: Path, bundle: str) -> dict[str, Any]:
     users_file = directory / "{{ policy }}.yaml"
     users_file.write_bytes(b"\xef\xbb\xbf{{ kept }}\r\n\xff")
+    (directory / "registry.crt").write_bytes(saved_on_windows(create_ca("registry")))
+    worker_files = {
+        "/etc/plain.conf": users_file.name,
+        "/etc/gpu.conf": {"src": users_file.name, "mode": "0644", "units": ["gpu.service", "kubelet.service"]},
+    }
     return {
+        "pools": {"gpu": {"worker_files": worker_files, "kubelet_config": {"maxPods": 9}}},
+        "registries": {"a.example.com": {"ca": "registry.crt", "username": "ops", "password": 'p"{{ w }}'}},
         "kubernetes_version": "1.33.1",
         "etcd_version": "3.6.1",
         "runtime_source": "store",
@@ -99,8 +109,12 @@ def test_renders_what_ansible_sends(
     playbooks: RunnerPlaybooks, tmp_path: Path, bundle: role_files.BundleName, *, has_settings: bool
 ) -> None:
     plain = Host(name="1e3", connection=Connection(address="127.0.0.2"))
-    tuned = Host(name="tuned", connection=Connection(address="127.0.0.3"), arch="arm64", variables=VARIABLES)
-    settings = many_settings(tmp_path, bundle) if has_settings else {"kube_proxy_mode": "iptables"}
+    tuned = Host(
+        name="tuned", connection=Connection(address="127.0.0.3"), arch="arm64", pool="gpu", variables=VARIABLES
+    )
+    settings = (
+        many_settings(tmp_path, bundle) if has_settings else {"kube_proxy_mode": "iptables", "pools": {"gpu": {}}}
+    )
     context = Fakes(tmp_path, [plain, tuned], **settings, **{GROUPS[bundle]: (plain, tuned)}).context
     context.playbooks = playbooks
     cluster = context.cluster
@@ -124,6 +138,7 @@ def test_renders_what_ansible_sends(
         manifest += "".join(f"{'0' * 64}  {name}\n" for name in rendered[host.name].binaries.values())
         variables[host.name] = {
             **own_variables,
+            **node_inputs.read(cluster, host),
             **write_credentials(tmp_path / "issued", rendered[host.name].credentials),
             "lb_masters": [{"name": master.name, "address": master.address} for master in cluster.masters],
             "ansible_connection": "local",

@@ -21,7 +21,7 @@ def compare(cluster: Cluster, nodes: Iterable[Node]) -> NodeSettings:
     """Compare the record of each master and worker among ``nodes`` with the inventory."""
     if cluster.settings.adopted:
         return NodeSettings()
-    wanted = settings_record.digests(cluster, cluster.workers, master=False)
+    wanted = settings_record.digests(cluster, cluster.working(), master=False)
     wanted |= settings_record.digests(cluster, cluster.masters, master=True)
     outdated = []
     not_compared = []
@@ -43,6 +43,9 @@ def is_established(node: Node) -> bool:
 
 def add_to_plan(session: Session, state: ClusterState, plan: Plan) -> Plan:
     """Return ``plan`` with warnings about the settings of the nodes that it does not change."""
+    if session.cluster.listed:
+        # This is a round of apply, which has compared the hosts themselves.
+        return plan
     changing = {host.name for host in plan.hosts}
     settings = compare(session.cluster, (node for node in state.nodes if node.name not in changing))
     messages = filter(None, (settings.outdated_message, settings.not_compared_message))

@@ -96,3 +96,17 @@ def test_rendering_names_a_file_that_cannot_be_read(tmp_path: Path) -> None:
     with pytest.raises(InputError) as raised:
         role_files.render(known, known.masters[0], "etcd", {})
     assert raised.value.message == naming("m1", "/missing/crl")
+
+
+def test_a_pools_files_and_logins_count_without_their_local_paths_and_passwords(tmp_path: Path) -> None:
+    hosts = (host("n1", 11).model_copy(update={"pool": "gpu"}), host("n2", 12))
+
+    def digests(word: str, mode: str) -> dict[str, str]:
+        pool = {
+            "worker_files": {"/etc/gpu.conf": {"src": f"/missing/{word}", "mode": mode}},
+            "registries": {"example.com": {"ca": f"/missing/{word}", "username": "ops", "password": word}},
+        }
+        return settings_record.digests(cluster(tmp_path, workers=hosts, pools={"gpu": pool}), hosts, master=False)
+
+    assert digests("one", "0600") == digests("two", "0600") != digests("one", "0644")
+    assert digests("one", "0600")["n2"] == digest(tmp_path)

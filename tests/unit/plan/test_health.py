@@ -138,7 +138,11 @@ def test_a_request_that_scaler_would_refuse_is_not_advised_for_approval(
     ("name", "more", "ending"),
     [
         ("w4", {"address": "10.0.0.44"}, "scaler add-node 10.0.0.44 --name w4"),
-        ("w5", {"address": "10.0.0.45"}, "scaler add-node w5"),
+        (
+            "w5",
+            {"address": "10.0.0.45"},
+            "scaler add-node w5; or, if you moved it to standby to remove it: scaler apply --prune --plan",
+        ),
         ("w6", {}, "scaler kubectl -- delete node w6"),
         ("m4", {"address": "10.0.0.4", "labels": {"kubernetes.io/role": "master"}}, "under 'masters' in the inventory"),
     ],
