@@ -93,7 +93,7 @@ class _RedactedJournal:
         plan = self.events[0].data
         last_event = self.events[-1]
         has_succeeded = last_event.kind == "run-ended" and last_event.data.get("status") == "done"
-        return has_succeeded and bool(plan.get("settings_change")) and not plan.get("rolls_back")
+        return has_succeeded and "settings_change" in plan and not plan.get("rolls_back")
 
     def _hosts_that_completed(self, tag: Tag) -> list[str]:
         """Return the names of the hosts on which a step with ``tag`` is done."""

@@ -13,6 +13,8 @@ import yaml
 
 from scaler.app.runs import checkout
 from scaler.gateways.local.process import run
+from scaler.model.settings_change import SettingsChange
+from scaler.plan.plan import Plan
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers
 from tests.messages import naming
@@ -246,11 +248,11 @@ def test_a_generated_inventory_must_come_from_a_later_commit(machines: Controlle
 
 
 def test_a_checkout_from_before_the_applied_settings_is_refused(repository: Controllers) -> None:
-    move(repository, "n1", "workers")
     commit(repository)
-    commit(repository)
-    applied = change(repository, "add-node", "n1")
-    edit_summary(repository, applied, applied_settings=True)
+    session = repository.connect()
+    session.begin_planning()
+    plan = Plan(change="apply", cluster="prod", hosts=(), steps=(), adds_to="", settings_change=SettingsChange())
+    applied = session.run(plan, []).run
     assert check(repository) == []
     git(repository, "reset", "--hard", "HEAD^")
     assert refusal(repository) == naming("git pull", "git commit --allow-empty")
