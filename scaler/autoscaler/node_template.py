@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from scaler.autoscaler.model import SCHEME
 from scaler.model import reservations
@@ -12,7 +12,7 @@ from scaler.model.resources import amount, quantity
 
 if TYPE_CHECKING:
     from scaler.autoscaler.model import GroupSnapshot
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
     from scaler.model.state import Node
 
 # The kubelet's default.
@@ -41,7 +41,7 @@ def template(snapshot: GroupSnapshot, group: str) -> Template | None:
     pool, settings = cluster.settings.pools[group], cluster.settings
     hosts = (*cluster.waiting(group), *cluster.working(group))
     machine = {name: size for name, size in (("cpu", pool.cpu), ("memory", pool.memory)) if size}
-    declared = pool.resources | machine
+    declared = _max_pods(cluster, hosts) | pool.resources | machine
     capacity, allocatable = ({"pods": PODS, **each, **declared} for each in _measured(snapshot, cluster.working(group)))
     if not {"cpu", "memory"} <= set(allocatable):
         return None
@@ -71,6 +71,17 @@ def template(snapshot: GroupSnapshot, group: str) -> Template | None:
         kubernetes_version=settings.kubernetes_version,
         arch=arch,
     )
+
+
+def _max_pods(cluster: Cluster, hosts: tuple[Host, ...]) -> dict[str, str]:
+    """Return the resource pods, if the inventory sets it for the kubelet of the first of ``hosts``."""
+    if not hosts or cluster.settings.worker_model:
+        return {}
+    variables: dict[str, Any] = cluster.variables_of(hosts[0])
+    flag = variables.get("kubelet_extra_args", {}).get("max-pods")
+    field = variables.get("kubelet_config", {}).get("maxPods")
+    limit = str(flag or field or variables.get("kubelet_max_pods"))
+    return {"pods": limit} if limit.isdecimal() else {}
 
 
 def _reserves(snapshot: GroupSnapshot) -> bool:

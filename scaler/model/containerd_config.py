@@ -7,6 +7,7 @@ setting in the wrong place. So the inventory may use either form, and each setti
 from __future__ import annotations
 
 import re
+import tomllib
 from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import AfterValidator, JsonValue
@@ -81,6 +82,22 @@ _REFUSED = {
 def root_of(variables: Mapping[str, Any]) -> str:
     """Return the directory in which containerd keeps images on a host with ``variables``."""
     return variables.get("containerd_config", {}).get("root") or _DEFAULT_ROOT
+
+
+def storage_change(old_text: str, new_text: str) -> str:
+    """Return why a running node cannot change from one config.toml to the other; empty if it can."""
+    try:
+        old = _as_version_2(tomllib.loads(old_text))
+        new = _as_version_2(tomllib.loads(new_text))
+    except tomllib.TOMLDecodeError:
+        return ""
+    defaults: dict[KeyPath, str] = {("root",): _DEFAULT_ROOT, (*CRI, "containerd", "snapshotter"): "overlayfs"}
+    for path, default in defaults.items():
+        before = str(old.get(path, default)).rstrip("/")
+        after = str(new.get(path, default)).rstrip("/")
+        if before != after:
+            return f"containerd would lose its containers and images if its {path[-1]} changed from {before} to {after}"
+    return ""
 
 
 def merge(own: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:

@@ -469,13 +469,11 @@ class Cluster(Value):
 
     def _own_variables(self, host: Host) -> dict[str, JsonValue]:
         """Return the variables of ``host``; one from the command line has none, and gets the first master's."""
-        if host.variables or not self.masters[0].variables:
+        # Only the inventory sets an architecture.
+        is_from_inventory = bool(host.variables or host.arch)
+        if is_from_inventory or not self.masters[0].variables:
             return host.variables
-        for group in _GROUPS:
-            for known in getattr(self, group):
-                if known.name == host.name:
-                    return dict(known.variables)
-        return self.masters[0].variables
+        return self.hosts().get(host.name, self.masters[0]).variables
 
     def carried_by(self, host: Host, *, master: bool = False) -> Carried:
         """Return the labels and taints for the Node of ``host``; a master can have a failure domain, but no pool."""

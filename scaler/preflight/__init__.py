@@ -75,15 +75,20 @@ class NewHost(NamedTuple):
         return not (self.model or (self.becomes != "workers" and self.cluster.settings.masters_from_reference))
 
     @property
+    def variables(self) -> dict[str, Any]:
+        """Return the roles' variables of the host; only a worker gets those of its pool."""
+        return self.cluster.variables_of(self.host, master=self.becomes != "workers")
+
+    @property
     def kubelet_config(self) -> dict[str, Any]:
         """Return the settings of the host's kubelet that are the operator's."""
-        own = self.model.kubelet_config if self.model else self.cluster.variables_of(self.host).get("kubelet_config")
+        own = self.model.kubelet_config if self.model else self.variables.get("kubelet_config")
         return own if isinstance(own, dict) else {}
 
     @property
     def cgroup_driver(self) -> str:
         """Return the cgroup driver of the host's kubelet and containerd."""
-        return str(self.cluster.variables_of(self.host).get("cgroup_driver", self.cluster.settings.cgroup_driver))
+        return str(self.variables.get("cgroup_driver", self.cluster.settings.cgroup_driver))
 
     @property
     def is_node(self) -> bool:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 import shlex
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from scaler.model import containerd_config
 from scaler.model.docker import docker_of
 from scaler.preflight import Check, NewHost, Violation, cni_plugins
 
@@ -38,9 +39,10 @@ _EVICTION = {
 _DATA = "/var/lib/etcd"
 
 
-def paths(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
+def paths(cluster: Cluster, host: Host, model: WorkerModel | None, *, master: bool = False) -> list[str]:
     """Return the directories to measure."""
-    measured = [cluster.settings.bin_dir, "/etc", *_node_directories(cluster, model), _DATA]
+    variables = cluster.variables_of(host, master=master)
+    measured = [cluster.settings.bin_dir, "/etc", *_node_directories(cluster, variables, model), _DATA]
     return list(dict.fromkeys([*measured, *_program_directories(cluster, host, model)]))
 
 
@@ -51,24 +53,24 @@ def _program_directories(cluster: Cluster, host: Host, model: WorkerModel | None
     return [each for each in directories if each != cluster.settings.bin_dir]
 
 
-def _node_directories(cluster: Cluster, model: WorkerModel | None) -> dict[str, str]:
+def _node_directories(cluster: Cluster, variables: dict[str, Any], model: WorkerModel | None) -> dict[str, str]:
     """Return the directories of kubelet and runtime, with the kubelet's names for their file systems."""
     kubelet_root = model.kubelet.root_dir if model else "/var/lib/kubelet"
-    return {kubelet_root: "nodefs", _runtime_root(cluster, model): "imagefs"}
+    return {kubelet_root: "nodefs", _runtime_root(cluster, variables, model): "imagefs"}
 
 
-def _runtime_root(cluster: Cluster, model: WorkerModel | None) -> str:
+def _runtime_root(cluster: Cluster, variables: dict[str, Any], model: WorkerModel | None) -> str:
     """Return the directory in which Docker or containerd keeps its images."""
     if docker := docker_of(model, cluster.settings.kubernetes_version):
         return docker.data_root
     config = model.texts.get("/etc/containerd/config.toml", "") if model else ""
     root = re.search(r"(?m)^root *= *[\"'](/[^\"']+)", config)
-    return root[1] if root else "/var/lib/containerd"
+    return root[1] if root else containerd_config.root_of(variables)
 
 
 def _check(subject: NewHost) -> Iterator[Violation]:
     """Yield the mounts with noexec, and the first violation of each directory that the host will fill."""
-    node_directories = _node_directories(subject.cluster, subject.model)
+    node_directories = _node_directories(subject.cluster, subject.variables, subject.model)
     program_directories = _program_directories(subject.cluster, subject.host, subject.model)
     yield from _noexec(subject, node_directories, program_directories)
 

@@ -9,10 +9,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import ValidationError
 
-from scaler.errors import PreflightError
+from scaler.errors import InputError, PreflightError
+from scaler.gateways.ansible.containerd_files import encode_logins
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.ssh import host_script
+from scaler.model import containerd_config
 from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
+from scaler.model.registries import server_of
 from scaler.model.runtime import proxy_environment
 from scaler.preflight import cni_plugins, components, disk, kernel, resolv_conf, runtime
 from scaler.preflight.leftovers import OF_WORKERS
@@ -56,8 +60,10 @@ def request(
     settings, services = cluster.settings, _services(cluster, host, becomes, model)
     server = model.kubelet.server if model else settings.endpoint_for(host, master=becomes != "workers")
     local = re.search(r"\b(127\.0\.0\.1|localhost):", server)
+    is_master = becomes != "workers"
+    variables = cluster.variables_of(host, master=is_master)
     return {
-        "spaces": disk.paths(cluster, host, model),
+        "spaces": disk.paths(cluster, host, model, master=is_master),
         "leftovers": [
             *leftovers,
             *OF_WORKERS,
@@ -80,13 +86,27 @@ def request(
         "units": UNITS,
         "services": services,
         "balancers": components.balancer_programs(cluster, host, worker=True) if becomes == "workers" else [],
-        "mirrors": settings.registry_mirrors,
+        "mirrors": variables.get("registry_mirrors", settings.registry_mirrors),
+        "registries": {} if becomes == "etcd" else _registries(cluster, host, master=is_master),
+        "containerd_root": containerd_config.root_of(variables),
         "environments": {"containerd.service": _proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
         "images": []
         if model or leftovers or settings.images or becomes == "etcd"
         else [settings.pause_image, settings.verify_image],
     }
+
+
+def _registries(cluster: Cluster, host: Host, *, master: bool) -> dict[str, dict[str, str]]:
+    """Return the CA and the login that containerd gets for each server."""
+    try:
+        registries = node_inputs.read_registries(cluster, host, master=master)
+    except InputError:
+        # The check "runtime" reports it.
+        return {}
+    logins = encode_logins(registries)
+    by_server = {server_of(name): access for name, access in registries.items()}
+    return {name: {"ca": access.get("pem", ""), "login": logins.get(name, "")} for name, access in by_server.items()}
 
 
 def _proxy(settings: Settings, host: Host) -> dict[str, str]:

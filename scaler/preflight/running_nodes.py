@@ -8,9 +8,12 @@ from __future__ import annotations
 import tomllib
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
-from scaler.host.read.node.setup import CERTS
+from scaler.errors import InputError
+from scaler.gateways.inventory import node_inputs
 from scaler.model.redaction import redact
+from scaler.model.registries import PASSWORDS_PATH
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
@@ -55,40 +58,62 @@ def _differences(subject: NewHost, node: NodeSetup) -> Iterator[tuple[str, str]]
     if model:
         # The installer compares the files of a running node with the model, and with the new host.
         return
+    planned = _planned_settings(subject)
     for path, text in node.configs.items():
-        if keys := _added_settings(text, node.default_config, has_mirrors=bool(settings.registry_mirrors)):
+        if path == PASSWORDS_PATH:
+            if not any("username" in access for access in subject.variables.get("registries", {}).values()):
+                yield "logins for registries", "set registries"
+        elif keys := _added_settings(text, node.default_config, planned):
             mirrors = "set registry_mirrors, or " if any(key.startswith("registry.") for key in keys) else ""
-            yield f"settings in {path} ({_listed(keys)})", f"{mirrors}add them after the join and restart containerd"
+            yield f"settings in {path} ({_listed(keys)})", f"{mirrors}add them to containerd_config"
     if files := [path for path in sorted(node.files) if not _will_have(subject, node, path)]:
-        yield f"files for registries ({_listed(files)})", "copy them, or set registry_mirrors for a hosts.toml"
+        yield f"files for registries ({_listed(files)})", "set registries, registry_mirrors or worker_files"
     if node.has_proxy and not (new.has_proxy or settings.containerd_proxy):
         yield "a proxy for containerd", "set containerd_proxy"
 
 
-def _added_settings(text: str, default_config: str, *, has_mirrors: bool) -> list[str]:
+def _planned_settings(subject: NewHost) -> dict[str, object]:
+    """Return the settings of the config.toml that the new host gets."""
+    try:
+        text = node_inputs.render_containerd_config(subject.cluster, subject.host, master=subject.becomes != "workers")
+    except InputError:
+        # The check "runtime" reports it.
+        return {}
+    return _parse(text)
+
+
+def _added_settings(text: str, default_config: str, planned: Mapping[str, object]) -> list[str]:
     """Return the keys of a configuration whose values are neither scaler's nor containerd's defaults."""
     expected = _parse(default_config)
-    if has_mirrors:
-        expected["registry.config_path"] = CERTS
     added = []
     for key, value in _parse(text).items():
         differs = value != expected[key] if key in expected else bool(value)
-        if differs and key not in _OWN_SETTINGS:
+        # The inventory may choose another value on purpose, but no other directory for the files of registries.
+        is_planned = key in planned and (key != "registry.config_path" or value == planned[key])
+        if differs and not is_planned and key not in _OWN_SETTINGS:
             added.append(key)
     return added
 
 
 def _will_have(subject: NewHost, node: NodeSetup, path: str) -> bool:
-    """Return whether the new host has the file of ``node`` already, or gets an equivalent from registry_mirrors."""
+    """Return whether the new host has the file of ``node`` already, or gets an equivalent from the inventory."""
     registry = PurePosixPath(path).parent.name
-    mirrors = subject.cluster.settings.registry_mirrors.get(registry)
+    variables = subject.variables
+    servers_with_ca = {name for name, access in variables.get("registries", {}).items() if "ca" in access}
+    if path in variables.get("worker_files", {}) or (registry in servers_with_ca and path.endswith(".crt")):
+        return True
+    mirrors = variables.get("registry_mirrors", subject.cluster.settings.registry_mirrors).get(registry)
     if mirrors is None or path not in node.registry_hosts:
         return subject.facts.setup.files.get(path) == node.files[path]
     settings = _parse(node.registry_hosts[path])
     server = str(settings.pop("server", "")).rstrip("/")
     if server not in {"", f"https://{registry}", "https://registry-1.docker.io", *mirrors}:
         return False
+    if registry in servers_with_ca:
+        settings.pop("ca", None)
     for url in mirrors:
+        if urlsplit(url).netloc in servers_with_ca:
+            settings.pop(f"host.{url}.ca", None)
         settings.pop(f"host.{url}.capabilities", None)
         settings.pop(f"host.{url}.override_path", None)
         if url.startswith("http://"):

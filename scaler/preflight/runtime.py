@@ -5,6 +5,8 @@ from __future__ import annotations
 from http import HTTPStatus
 from typing import TYPE_CHECKING
 
+from scaler.errors import InputError
+from scaler.gateways.inventory import node_inputs
 from scaler.model import systems, versions
 from scaler.model.docker import DAEMON_JSON, Docker, docker_of
 from scaler.model.versions import facts
@@ -23,6 +25,7 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
     """Check that the kubelet supports the container runtime."""
     settings, model = subject.cluster.settings, subject.model
     yield from _glibc(subject)
+    yield from _inputs(subject)
     if not subject.gets_own_files and (settings.containerd_proxy or settings.registry_mirrors):
         yield Violation(
             "the runtime is configured as on the existing nodes: containerd_proxy and registry_mirrors have no effect",
@@ -50,6 +53,18 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
         return
     refused = list(_out_of_bounds(subject, version, distribution=distribution))
     yield from refused or _within_bounds(subject, version, distribution=distribution)
+
+
+def _inputs(subject: NewHost) -> Iterator[Violation]:
+    """Check that the host can get its containerd_config, registries and worker_files."""
+    if not subject.gets_own_files:
+        for name in filter(subject.variables.get, ("containerd_config", "registries", "worker_files")):
+            yield Violation(f"{name} is ignored: the host gets the files of an existing one", warning=True)
+        return
+    try:
+        node_inputs.read(subject.cluster, subject.host, master=subject.becomes != "workers")
+    except InputError as error:
+        yield Violation(error.message, error.hint)
 
 
 def _docker_version(subject: NewHost, model: WorkerModel, docker: Docker) -> Iterator[Violation]:
@@ -175,7 +190,7 @@ def _check_images(subject: NewHost) -> Iterator[Violation]:
         yield Violation(
             f"containerd cannot pull {pull.target}{via}: {pull.error or f'HTTP status {pull.status}'}",
             f"set {variable} to an image that the host can pull, set containerd_proxy or registry_mirrors, or add its "
-            "archive to images",
+            "archive to images; a registry's CA and login belong in registries",
             # The kubelet may have credentials, and a busy registry may answer later.
             warning=pull.status not in {0, HTTPStatus.NOT_FOUND},
         )

@@ -12,6 +12,7 @@ from scaler.app.inventory import digests, networks
 from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.gateways.parallel import catch_error
@@ -115,6 +116,14 @@ def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     keys = {host.connection.key for host in cluster.hosts().values() if host.connection.key}
     for path in (*settings.kube_apiserver_files.values(), *settings.etcd_files.values(), *sorted(keys)):
         yield partial(_must_exist, path)
+    yield partial(_check_node_inputs, cluster)
+
+
+def _check_node_inputs(cluster: Cluster) -> None:
+    """Check the files, CAs and runtime settings of nodes, once for hosts that are alike."""
+    workers = {(host.pool, repr(host.variables)): host for host in (*cluster.working(), *cluster.waiting())}
+    for host in (*cluster.masters, *workers.values()):
+        node_inputs.read(cluster, host)
 
 
 def _must_exist(path: Path) -> None:

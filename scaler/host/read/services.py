@@ -33,7 +33,8 @@ MANIFESTS = (
     "application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json, "
     "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json"
 )
-IMAGES = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
+# Below containerd's root.
+IMAGES = "io.containerd.metadata.v1.bolt/meta.db"
 SECONDS = 4
 # The value and the source of each variable.
 Variables = Dict[str, Tuple[str, str]]
@@ -114,14 +115,19 @@ def proxy_for(url: str, variables: Variables) -> Tuple[str, str]:
     return ("", "") if is_exempt(parts.hostname or "", parts.port, get("no_proxy")[0]) else get(parts.scheme + "_proxy")
 
 
-def fetch(url: str, variables: Variables, headers: Dict[str, str], *, verify: bool) -> bytes:
+def fetch(
+    url: str, variables: Variables, headers: Dict[str, str], *, verify: bool, ca: str = "", login: str = ""
+) -> bytes:
     proxy = proxy_for(url, variables)[0]
     context = tls_context() if verify else ssl._create_unverified_context()
+    if ca:
+        context.load_verify_locations(cadata=ca)
     proxies = urllib.request.ProxyHandler({url.partition(":")[0]: proxy} if proxy else {})
     opener = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=context))
-    return bytes(
-        opener.open(urllib.request.Request(url, headers=headers), timeout=scaled(SECONDS)).read(MAX_CONFIG_BYTES)  # noqa: S310
-    )
+    request = urllib.request.Request(url, headers=headers)  # noqa: S310
+    if login:
+        request.add_unredirected_header("Authorization", "Basic " + login)
+    return bytes(opener.open(request, timeout=scaled(SECONDS)).read(MAX_CONFIG_BYTES))
 
 
 def attempt(target: str, url: str, variables: Variables, action: Callable[[], object]) -> Json:
@@ -143,17 +149,18 @@ def through_proxy(endpoint: str, variables: Variables) -> Json:
     return attempt(endpoint, url, variables, lambda: fetch(url, variables, {}, verify=False))
 
 
-def fetch_manifest(url: str, variables: Variables, *, verify: bool) -> None:
+def fetch_manifest(url: str, variables: Variables, *, verify: bool, ca: str = "", login: str = "") -> None:
+    get = partial(fetch, variables=variables, verify=verify, ca=ca)
     try:
-        fetch(url, variables, {"Accept": MANIFESTS}, verify=verify)
+        get(url, headers={"Accept": MANIFESTS}, login=login)
     except urllib.error.HTTPError as e:
         challenge = dict(re.findall(r'(\w+)="([^"]*)"', e.headers.get("WWW-Authenticate", "")))
         realm = challenge.pop("realm", "")
         if not realm.startswith(("https://", "http://")):
             raise
-        answer = json.loads(fetch(realm + "?" + urllib.parse.urlencode(challenge), variables, {}, verify=verify))
+        answer = json.loads(get(realm + "?" + urllib.parse.urlencode(challenge), headers={}, login=login))
         token = answer.get("token") or answer.get("access_token")
-        fetch(url, variables, {"Accept": MANIFESTS, "Authorization": "Bearer %s" % token}, verify=verify)
+        get(url, headers={"Accept": MANIFESTS, "Authorization": "Bearer %s" % token})
 
 
 def split_image(image: str) -> Tuple[str, str, str, str]:
@@ -164,7 +171,7 @@ def split_image(image: str) -> Tuple[str, str, str, str]:
     return registry, name, tag, pinned
 
 
-def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]]) -> Json:
+def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]], registries: Optional[Json] = None) -> Json:
     """Request the manifest of an image from its mirrors and its registry, as containerd does."""
     registry, name, tag, pinned = split_image(image)
     # The inventory's mirrors replace the host's hosts.toml.
@@ -178,7 +185,11 @@ def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]]) -> Jso
     for server in servers + (re.findall(r"(?m)^\s*server\s*=\s*[\"'](https?://[^\"']+)", hosts) or default):
         base = server.rstrip("/") + ("" if "/v2" in server else "/v2")
         url = "%s/%s/manifests/%s?ns=%s" % (base, name, pinned or tag or "latest", registry)
-        results.append(attempt(image, url, variables, partial(fetch_manifest, url, variables, verify=not own)))
+        access = (registries or {}).get(urllib.parse.urlsplit(url).netloc, {})
+        # The host's own files may have a CA. A login is never sent over TLS that is not verified.
+        verify = not own or bool(access.get("ca"))
+        request = partial(fetch_manifest, url, variables, verify=verify, **(access if verify else {}))
+        results.append(attempt(image, url, variables, request))
         if results[-1].get("status") == 200:
             break
     return min(results, key=lambda each: each.get("status", 1000))
@@ -200,6 +211,9 @@ def read(request: Json) -> Json:
             proxy = proxy_for("https://" + endpoint, variables[name])
             if proxy[0] and proxy not in proxied:
                 proxied[proxy] = through_proxy(endpoint, variables[name])
-    missing = [image for image in request["images"] if subprocess.call(["grep", "-qsF", "--", image, IMAGES])]
-    pulls = [pull(image, variables["containerd.service"], request["mirrors"]) for image in missing]
+    database = os.path.join(request["containerd_root"], IMAGES)
+    missing = [image for image in request["images"] if subprocess.call(["grep", "-qsF", "--", image, database])]
+    pulls = [
+        pull(image, variables["containerd.service"], request["mirrors"], request["registries"]) for image in missing
+    ]
     return {"units": units, "proxied": list(proxied.values()), "pulls": pulls}

@@ -129,10 +129,7 @@ class _PodWait:
 
 def require_or_keep_cordoned(context: RunContext, names: Sequence[str]) -> Failures:
     """Return the joining nodes that fail ``require``; they stay cordoned, and are not rolled back."""
-    # Every DaemonSet tolerates a cordon, but few tolerate the startup taint.
-    context.kube.cordon(names)
-    for name in names:
-        context.kube.retry_on_conflict(partial(_untaint, context.kube, name))
+    admit_daemonsets(context.kube, names)
     failures = require(context, names)
     for name in failures:
         context.held[name] = (
@@ -140,6 +137,13 @@ def require_or_keep_cordoned(context: RunContext, names: Sequence[str]) -> Failu
             f"then continue: scaler runs resume {context.run}"
         )
     return failures
+
+
+def admit_daemonsets(kube: Kube, names: Sequence[str]) -> None:
+    """Replace the startup taint of joining nodes with a cordon, which every DaemonSet tolerates."""
+    kube.cordon(names)
+    for name in names:
+        kube.retry_on_conflict(partial(_untaint, kube, name))
 
 
 def _untaint(kube: Kube, name: str) -> None:

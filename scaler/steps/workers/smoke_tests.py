@@ -12,7 +12,7 @@ from scaler.model.verification import Result
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.context import UntestedError
 from scaler.steps.units import failing_units
-from scaler.steps.workers import daemon_pods, readiness
+from scaler.steps.workers import daemon_pods, pool_resources, readiness
 from scaler.verify import checks, cluster_faults, dns, network_faults, old_peer
 from scaler.verify.checks import ClusterFeatures, dual_stack
 from scaler.verify.checks.addresses import REACHES_ADDRESSES
@@ -386,7 +386,7 @@ class RunSmokeTests:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        return describe_smoke_tests(settings, joins=bool(plan.joining))
+        return describe_smoke_tests(settings, joins=bool(plan.joining)) + pool_resources.describe(plan, settings)
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the smoke tests on the hosts' nodes, and wait until the nodes stay Ready; return the failures.
@@ -402,6 +402,8 @@ class RunSmokeTests:
 
         passed = [name for name in names if name not in failures]
         failures |= readiness.wait_until_stable(context, passed)
+        stable_hosts = [host for host in hosts if host.name not in failures]
+        failures |= pool_resources.wait_or_keep_cordoned(context, stable_hosts)
 
         if context.cluster.settings.verify_daemonsets == "require":
             # This step also tests rebooted and upgraded nodes, to which the setting does not apply.
