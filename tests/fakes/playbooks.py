@@ -41,6 +41,8 @@ class FakePlaybooks:
         self.fails: dict[tuple[str, str], str] = {}
         self.fail: Callable[[str, str], str] = lambda _playbook, _host: ""
         self.installed: list[Callable[[str, str], None]] = []
+        # Called with the playbook and the host after each run that has changed the host, also by a program.
+        self.succeeded: list[Callable[[str, str], None]] = []
         self.programs: dict[str, Callable[[Host, dict[str, Any], bool], str]] = {}
 
     def start(self) -> None:
@@ -69,6 +71,9 @@ class FakePlaybooks:
                 why = self.programs[playbook](host, {**variables, **own}, check)
             elif not why and not check:
                 self._place(playbook, host.name, {**variables, **own})
+            if not why and not check:
+                for notify in self.succeeded:
+                    notify(playbook, host.name)
             done[host.name] = HostRun(changed=not why, failure=why, results={playbook: {"payload_bytes": 10}})
         return done
 

@@ -11,11 +11,12 @@ from tests.fakes.certificates import CertifiedCluster
 from tests.fakes.control_plane import ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.reboots import FakeReboots
 from tests.fakes.scheduler import FakeScheduler
+from tests.fakes.settings import FilesOnHosts
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
 
 _ISSUED: dict[object, dict[str, bytes]] = {}
 
@@ -27,6 +28,8 @@ class WholeCluster(CertifiedCluster):
         self, directory: Path, *, masters: int = 3, etcd: int = 0, standby: tuple[str, ...] = (), **settings: Any
     ) -> None:
         standby = standby or ("w4", "w5", "e6" if etcd else "m6")
+        # The inventory's variables of the roles, for the group ``all`` or for one host.
+        self.role_variables: dict[str, dict[str, Any]] = {}
         super().__init__(
             directory,
             *standby,
@@ -51,6 +54,7 @@ class WholeCluster(CertifiedCluster):
             else:
                 node["spec"]["taints"] = [{"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}]
         self.scheduler.scale(3)
+        self.files_on_hosts = FilesOnHosts(self)
 
     @staticmethod
     def host(name: str) -> Host:
@@ -93,6 +97,15 @@ class WholeCluster(CertifiedCluster):
             "prefetched": self.prefetched,
         }
         return copy.deepcopy(parts)
+
+    def _read(self) -> Cluster:
+        cluster = super()._read()
+        groups = {group: tuple(map(self._with_variables, getattr(cluster, group))) for group in self.groups()}
+        return cluster.model_copy(update=groups)
+
+    def _with_variables(self, host: Host) -> Host:
+        variables = self.role_variables.get("all", {}) | self.role_variables.get(host.name, {})
+        return host.model_copy(update={"variables": host.variables | variables}) if variables else host
 
     def _set_power(self, name: str, *, on: bool) -> None:
         self.fakes.ssh.machines[name].unreachable = not on

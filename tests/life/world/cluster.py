@@ -104,6 +104,7 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
         self._remove(host, {}, check=False)
         self._front_removed(host, {}, check=False)
         self.fences.pop(name, None)
+        self.files_on_hosts.wipe(name)
         self._set_power(name, on=True)
 
     def set_server(self, name: str, client: str, server: str) -> None:
