@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.install import role_files
 from scaler.model.component_versions import VARIABLES
-from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD
+from tests.fakes.control_plane import APISERVER, ETCD
 from tests.fakes.ssh import request_of, returned
 
 if TYPE_CHECKING:
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
 # Other commands change these settings in the inventory and on the hosts together.
 _FOLLOWED_SETTINGS = (*VARIABLES.values(), "api_endpoint", "vip", "loadbalancer", "runtime_source")
-_RESTARTED_BY_OTHER_FAKES = {ETCD, APISERVER, *CONTROLLERS, "kubelet.service", "kube-proxy.service"}
+_RESTARTED_BY_OTHER_FAKES = {ETCD, APISERVER, "kubelet.service", "kube-proxy.service"}
 
 
 @dataclass(frozen=True)
-class InstalledFile:
+class PlacedFile:
     """A file that scaler wrote from ``inventory``; ``edit`` is its text if a person has changed it."""
 
     written: role_files.RoleFile
@@ -49,7 +49,7 @@ class InstalledFile:
 
 @dataclass
 class KeptFiles:
-    files: dict[str, InstalledFile | None] = field(default_factory=dict)
+    files: dict[str, PlacedFile | None] = field(default_factory=dict)
     units: list[str] = field(default_factory=list)
     may_be_in_use: bool = False
 
@@ -67,7 +67,7 @@ class FilesOnHosts:
         self.fatal: set[str] = set()
         self.acted: list[Callable[[], None]] = []
         self.kept: dict[str, dict[str, KeptFiles]] = defaultdict(dict)
-        self._files: dict[str, dict[str, InstalledFile]] = defaultdict(dict)
+        self._files: dict[str, dict[str, PlacedFile]] = defaultdict(dict)
         # The text of each file at the last start of its service.
         self._loaded: dict[tuple[str, str], str] = {}
         self._bundles: dict[str, dict[Any, Cluster]] = defaultdict(dict)
@@ -85,7 +85,7 @@ class FilesOnHosts:
         plane.fakes.playbooks.programs["settings.yml"] = self._write
         plane.fakes.playbooks.succeeded.append(self._follow_playbook)
 
-    def files(self, name: str) -> dict[str, InstalledFile]:
+    def files(self, name: str) -> dict[str, PlacedFile]:
         files = self._files[name]
         for bundle, inventory in self._bundles[name].items():
             if not any(file.bundle == bundle for file in files.values()):
@@ -114,7 +114,7 @@ class FilesOnHosts:
         file = self.files(name)[path]
         self._files[name][path] = replace(file, edit=f"{file.text}{added_line}\n")
 
-    def _render(self, name: str, bundle: Any, inventory: Cluster) -> dict[str, InstalledFile]:
+    def _render(self, name: str, bundle: Any, inventory: Cluster) -> dict[str, PlacedFile]:
         plane = self._plane
         host = inventory.hosts().get(name) or plane.host(name)
         masters = [master for master in inventory.masters if master.name != name]
@@ -130,7 +130,7 @@ class FilesOnHosts:
             "kube_apiserver_etcd_servers": list(plane.machines[name].lists),
         }
         rendered = role_files.render(inventory, host, bundle, own)
-        return {file.path: InstalledFile(file, bundle, inventory) for file in rendered.files}
+        return {file.path: PlacedFile(file, bundle, inventory) for file in rendered.files}
 
     def _follow_playbook(self, playbook: str, name: str) -> None:
         bundle, _, action = playbook.removesuffix(".yml").partition("_")
@@ -166,7 +166,7 @@ class FilesOnHosts:
             attributes = {key: entry[key] for key in ("mode", "owner", "group", "secret", "units")}
             file = role_files.RoleFile(entry["dest"], Path(entry["src"]).read_bytes(), "", **attributes)
             bundle = Path(variables["scaler_receipt"]).stem
-            self._files[host.name][file.path] = InstalledFile(file, bundle, self._plane.context.cluster)
+            self._files[host.name][file.path] = PlacedFile(file, bundle, self._plane.context.cluster)
         self._notify()
         return ""
 

@@ -9,13 +9,23 @@ import contextlib
 import json
 import os
 import re
+import uuid
 from typing import Dict, List
 
 from scaler.host.change import files, kept_files, written
 from scaler.host.change.units import run_job
 from scaler.host.common import RECORDS, Json, digest, read_text
 from scaler.host.programs import systemctl
-from scaler.host.read.records import copy_of, directory_of, listed_files, load, receipt_of, written_entries
+from scaler.host.read.records import (
+    copy_of,
+    directory_of,
+    listed_files,
+    load,
+    receipt_of,
+    unedited_names,
+    written_entries,
+)
+from scaler.host.read.units import is_active
 
 SYSCTLS = "/proc/sys"
 _SYSCTL_NAME = re.compile(r"(?m)^-?(\w[\w./-]*) *=")
@@ -31,7 +41,15 @@ class _KeptGroup:
         self.records = records
         self.receipt = receipt_of(group, records)
         self.directory = directory_of(group, records, "apply")
-        empty = {"version": 1, "group": group, "files": {}, "units": [], "state_files": [], "sysctls": {}}
+        empty = {
+            "version": 1,
+            "group": group,
+            "files": {},
+            "units": [],
+            "idle_units": [],
+            "state_files": [],
+            "sysctls": {},
+        }
         self.record: Json = load(os.path.join(self.directory, "record")) or empty
 
     def store(self) -> None:
@@ -51,6 +69,16 @@ class _KeptGroup:
 
     def is_changed_by_others(self, path: str) -> bool:
         return os.path.isfile(path) and digest(path) not in self.record["files"][path]["digests"]
+
+    def is_edited(self, path: str) -> bool:
+        is_installed = os.path.isfile(path) and path in listed_files(self.records)
+        return is_installed and path not in unedited_names(os.path.realpath(path), self.records)
+
+    def save(self, path: str) -> str:
+        """Copy a file to where it stays until the host is reset, since it may have secrets; return the copy."""
+        copy = os.path.join(os.path.dirname(self.directory), "%s.%s" % (os.path.basename(path), uuid.uuid4().hex[:8]))
+        files.copy(os.path.realpath(path), copy)
+        return copy
 
     def original_of(self, path: str) -> str:
         """Return the copy of what the host had at ``path`` before its installation; empty if it had nothing."""
@@ -76,7 +104,7 @@ class _KeptGroup:
         self._set_entries(path, self.record["files"][path])
         if was_missing:
             for unit in _UNIT_FILE.findall(path):
-                run_job("enable", unit)
+                run_job("enable --now", unit)
 
     def _set_entries(self, path: str, kept: Json) -> None:
         """Give ``path`` its ``kept`` entries in the receipt and in the record of written files; without any, none."""
@@ -94,7 +122,7 @@ class _KeptGroup:
             entries.pop(path, None)
         written.store(entries, self.records)
 
-    def prepare_restarts(self) -> Json:
+    def prepare_restarts(self, units: List[str]) -> Json:
         """Let the units find the present files; return the ``units``, and which of them only need a ``reload``."""
         systemctl("daemon-reload")
         if self.record["state_files"]:
@@ -102,7 +130,6 @@ class _KeptGroup:
             run_job("stop", "kubelet.service")
             for path in self.record["state_files"]:
                 files.remove(path)
-        units = self.record["units"]
         reloadable = units if self.record["group"] == "loadbalancer" else _RELOADED_NODE_UNITS
         # Only a restart applies a changed unit file.
         changed_names = {os.path.basename(path) for path in self.record["files"]}
@@ -129,6 +156,11 @@ def keep(group: str, digests: Dict[str, str], units: List[str], state_files: Lis
             kept.keep(path)
     for path, new_digest in digests.items():
         kept.record["files"][path]["digests"].append(new_digest or digest(kept.original_of(path)))
+    if group == "node":
+        # The user's own files may name a unit that does not exist, or that cannot run without them.
+        kept.record["idle_units"] += [
+            unit for unit in units if unit not in kept.record["units"] and not is_active(unit)
+        ]
     kept.record["units"] = list(dict.fromkeys([*units, *kept.record["units"]]))
     kept.record["state_files"] = sorted({*state_files, *kept.record["state_files"]})
     kept.store()
@@ -138,6 +170,7 @@ def keep(group: str, digests: Dict[str, str], units: List[str], state_files: Lis
 def activate(group: str, deleted: List[str], records: str = RECORDS) -> Json:
     """Delete the files ``deleted``, and prepare the restarts with the new settings."""
     kept = _KeptGroup(group, records)
+    saved = {path: kept.save(path) for path in deleted if kept.is_edited(path)}
     for path in deleted:
         kept.delete(path)
     entries = written_entries(records)
@@ -148,7 +181,7 @@ def activate(group: str, deleted: List[str], records: str = RECORDS) -> Json:
             kept.record["sysctls"] = {**_read_sysctls(path), **kept.record["sysctls"]}
     kept.record["activated"] = True
     kept.store()
-    return kept.prepare_restarts()
+    return {**kept.prepare_restarts(kept.record["units"]), "saved": saved}
 
 
 def _read_sysctls(configuration: str) -> Dict[str, str]:
@@ -168,11 +201,8 @@ def restore(group: str, records: str = RECORDS) -> Json:
     kept = _KeptGroup(group, records)
     paths = kept.record["files"]
     has_new_files = any(digest(path) != digest(copy_of(path, kept.directory)) for path in paths)
-    saved = {}
+    saved = {path: kept.save(path) for path in paths if kept.is_changed_by_others(path)}
     for path in paths:
-        if kept.is_changed_by_others(path):
-            saved[path] = "%s/%s.%s" % (os.path.dirname(kept.directory), os.path.basename(path), digest(path)[:8])
-            files.copy(os.path.realpath(path), saved[path])
         kept.restore(path)
     # The kernel would keep a value that only the new file has set.
     for path, value in kept.record["sysctls"].items():
@@ -181,7 +211,11 @@ def restore(group: str, records: str = RECORDS) -> Json:
                 file.write(value)
     if not (has_new_files or kept.record.get("activated")):
         return {}
-    return {**kept.prepare_restarts(), "saved": saved}
+    # A unit that did not run before need not run now.
+    for unit in kept.record["idle_units"]:
+        run_job("try-restart --no-block", unit)
+    units = [unit for unit in kept.record["units"] if unit not in kept.record["idle_units"]]
+    return {**kept.prepare_restarts(units), "saved": saved}
 
 
 def forget(group: str, records: str = RECORDS) -> Json:

@@ -14,7 +14,7 @@ from scaler.install import settings_record
 from scaler.maintenance.reboot import workloads
 from scaler.maintenance.reboot.checks import why_not_joined
 from scaler.maintenance.settings import checks, recipe
-from scaler.maintenance.settings.compare.hosts import Comparison, compare_hosts
+from scaler.maintenance.settings.compare.hosts import HostComparison, compare_hosts
 from scaler.maintenance.settings.steps.files import settings_in
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.plan import pool_marks
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Hashable
 
     from scaler.app.session import Session
+    from scaler.model.node_marks import MarksChange
 
 
 class SettingsRequest(NamedTuple):
@@ -71,7 +72,7 @@ class _Planner:
         self.open_runs = history.open_runs_by_host(session.all_runs())
         self.masters = {host.name for host in cluster.masters}
         self.changes: dict[str, HostChange] = {}
-        self.marks: dict[str, pool_marks.MarksChange] = {}
+        self.marks: dict[str, MarksChange] = {}
         self.annotations: dict[str, str] = {}
         self.warnings: list[str] = []
         # The hosts that do not get all of their changes, with the reason. The unavailable ones get none.
@@ -151,7 +152,7 @@ class _Planner:
         self.warnings += checks.inspect_restarts(self.context, self.changes)
         self.warnings += checks.dns_warnings(self.session)
 
-    def _add_comparison(self, name: str, comparison: Comparison) -> None:
+    def _add_comparison(self, name: str, comparison: HostComparison) -> None:
         change = comparison.change
         self.warnings += [f"{name}: {warning}" for warning in comparison.warnings]
         reasons = list(comparison.conflicts)

@@ -109,8 +109,8 @@ class SettingsView(ChangeView):
     def result_data(self, outcome: Outcome | None) -> dict[str, Any]:
         """Return the hosts that got more than an annotation, and the skipped hosts with their reasons."""
         succeeded = set(outcome.succeeded) if outcome else set()
-        updated = [host.name for host in self.listed_hosts() if host.name in succeeded]
-        return {"updated": updated, "skipped": self.plan.skipped}
+        configured = [host.name for host in self.listed_hosts() if host.name in succeeded]
+        return {"configured": configured, "skipped": self.plan.skipped}
 
 
 class SettingsRecoveryView(ChangeView):

@@ -342,7 +342,7 @@ HOST_CHANGES = {
             "settings_recorded",
         },
         job_actions={"apply"},
-        result="updated",
+        result="configured",
         inventory_edits="maintenance.apply.inventory:edits",
         recovers_api="maintenance.settings.recovery:prepare",
         may_stop_between_steps=True,

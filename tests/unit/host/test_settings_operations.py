@@ -90,7 +90,8 @@ def test_a_second_run_keeps_the_first_files_and_finishes_the_first_restarts(work
     assert worker.unfinished() == {"node": [KUBELET]}
     worker.keep({worker.config: "worse"}, units=("kube-lb.service",))
     worker.install(worker.config, "worse")
-    assert worker.call("activate", deleted=[]) == {"units": ["kube-lb.service", KUBELET], "reload": ["kube-lb.service"]}
+    pending = worker.call("activate", deleted=[])
+    assert (pending["units"], pending["reload"]) == (["kube-lb.service", KUBELET], ["kube-lb.service"])
     assert (worker.calls(), state.exists()) == (["daemon-reload", f"stop {KUBELET}"], False)
     worker.call("restore")
     worker.call("forget")
@@ -155,3 +156,19 @@ def test_a_unit_is_up_if_it_runs_or_has_completed(worker: Worker) -> None:
         "once": {"up": True, "pid": 0, "restarts": 0},
         "loops": {"up": False, "pid": 0, "restarts": 4},
     }
+
+
+def test_a_unit_that_did_not_run_cannot_fail_the_rollback(worker: Worker) -> None:
+    worker.stand_in("systemctl", "*typo.service) exit 4;;")
+    worker.keep({}, units=("typo.service", KUBELET))
+    assert worker.call("activate", deleted=[])["units"] == ["typo.service", KUBELET]
+    assert worker.call("restore")["units"] == [KUBELET]
+
+
+def test_an_edited_file_is_saved_before_its_deletion(worker: Worker) -> None:
+    worker.install(worker.config, "scaler's")
+    worker.config.write_text("by hand")
+    worker.keep({worker.config: ""})
+    copy = worker.call("activate", deleted=[str(worker.config)])["saved"][str(worker.config)]
+    worker.call("forget")
+    assert (worker.config.exists(), (worker.root / copy).read_text()) == (False, "by hand")

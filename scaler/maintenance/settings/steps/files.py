@@ -78,10 +78,7 @@ def activate(context: StepContext, host: Host, group: ServiceGroup) -> None:
 def restore(context: StepContext, host: Host, group: ServiceGroup) -> None:
     """Put the previous files back, and restart the units that may have read the new ones."""
     context.say(f"{host.name}: restoring its previous files")
-    result = _call(context, host, "restore", group)
-    for path, copy in result.saved.items():
-        context.warn(f"{host.name}: {path} was changed by hand before its rollback; that version is {copy}")
-    _restart(context, host, result)
+    _restart(context, host, _call(context, host, "restore", group))
 
 
 def forget(context: StepContext, host: Host, group: ServiceGroup) -> None:
@@ -96,9 +93,12 @@ def _deleted_paths(change: HostChange, group: ServiceGroup) -> list[str]:
 def _call(context: StepContext, host: Host, verb: str, group: ServiceGroup, **arguments: object) -> _OperationResult:
     request = {"group": group, **arguments}
     failed = "cannot activate its new files" if verb == "activate" else f"cannot {verb} its previous files"
-    return host_script.change(
+    result = host_script.change(
         context.ssh, host, f"settings.{verb}", request, _OperationResult, failed=failed, timeout=300
     )
+    for path, copy in result.saved.items():
+        context.warn(f"{host.name}: {path} was changed by hand; that version is now {copy}")
+    return result
 
 
 def _restart(context: StepContext, host: Host, pending: _OperationResult) -> None:
