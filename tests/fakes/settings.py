@@ -72,6 +72,10 @@ class FilesOnHosts:
         self._loaded: dict[tuple[str, str], str] = {}
         self._bundles: dict[str, dict[Any, Cluster]] = defaultdict(dict)
         cluster = plane.context.cluster
+        keys = (cluster.settings.pki_dir / "encryption.yaml").read_bytes()
+        self._encryption = role_files.RoleFile(
+            "/etc/kubernetes/encryption.yaml", keys, "", "0600", secret=True, units=(APISERVER,)
+        )
         hosts_by_bundle = {
             "worker": (*cluster.masters, *cluster.workers),
             "master": cluster.masters,
@@ -130,6 +134,8 @@ class FilesOnHosts:
             "kube_apiserver_etcd_servers": list(plane.machines[name].lists),
         }
         rendered = role_files.render(inventory, host, bundle, own)
+        if bundle == "master":
+            rendered.files.append(self._encryption)
         return {file.path: PlacedFile(file, bundle, inventory) for file in rendered.files}
 
     def _follow_playbook(self, playbook: str, name: str) -> None:

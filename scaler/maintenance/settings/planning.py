@@ -207,10 +207,11 @@ class _Planner:
         drained |= {name for name, change in self.marks.items() if change.evicts_pods}
         cordoned = self._begun("cordons-for-maintenance")
         drained |= cordoned & configured
+        labelled = {name for name, change in self.marks.items() if not change.is_record_only}
         return recipe.NodeWork(
             drained=drained,
             configured=configured | self._begun("configures-node"),
-            labelled=self.marks.keys() | self._begun("sets-marks"),
+            labelled=labelled | self._begun("sets-marks"),
             uncordoned=drained | cordoned,
         )
 

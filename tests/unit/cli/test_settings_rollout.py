@@ -174,7 +174,7 @@ def test_a_drain_keeps_the_cordon_of_a_person(build: Build) -> None:
     cluster = build(masters=1)
     cluster.role_variables = dict.fromkeys(WORKERS, DRAINING)
     cluster.kube.cordon(["w2"])
-    assert printed_plan() == naming("drain:", "cpuManagerPolicy")
+    assert printed_plan() == naming("drain: the kubelet", "cpuManagerPolicy")
     apply()
     assert cluster.reboots.cordoned() == {"w2"}
     assert "w2" not in {pod["spec"].get("nodeName") for pod in cluster.kube.of("Pod").values()}

@@ -96,6 +96,9 @@ class FinishSettings(FixedDescription, NoUndo):
         def finish(host: Host) -> None:
             if "node" in files.change_on(context, host).restarts:
                 files.forget(context, host, "node")
+            marks = context.plan.marks_changes.get(host.name)
+            if marks and marks.is_record_only:
+                pool_marks.update(context, host.name, marks)
             if host.name in annotations:
                 context.kube.annotate([host.name], {settings_record.ANNOTATION: annotations[host.name]})
 
