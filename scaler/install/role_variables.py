@@ -61,8 +61,8 @@ class RoleVariables:
         return parts[0] if len(parts) == 1 else _join(parts)
 
 
-def _join(parts: Iterable[object]) -> str:
-    return "".join(str(part) for part in parts)
+def _join(values: Iterable[object]) -> str:
+    return "".join(str(value) for value in values)
 
 
 class _DefaultsEnvironment(NativeEnvironment):

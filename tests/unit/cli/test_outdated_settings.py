@@ -55,7 +55,9 @@ def test_status_names_older_settings_and_stays_healthy(plane: WholeCluster) -> N
     assert succeed("status") == naming("settings of w4 are older", NEXT)
 
 
-@pytest.mark.parametrize("command", ["add-node w5", "add-node w4", "scale --workers 5", "scale --workers 4"])
+@pytest.mark.parametrize(
+    "command", ["add-node w5", "add-node w4", "scale --workers 5", "scale --workers 4", "add-master m6 --allow-even"]
+)
 def test_a_plan_names_older_settings(plane: WholeCluster, command: str) -> None:
     edit_inventory(plane, pause_image="example.com/pause:4")
     assert succeed(*command.split(), "--plan") == naming("w4 are older", "m1, w1, w2, w3 are not compared", NEXT)

@@ -135,6 +135,7 @@ def test_a_worker_becomes_a_master_and_leaves_its_pool(plane: WholeCluster, *, k
     else:
         assert "workers 4 → 3" in succeed(*PROMOTE, "--force")
     assert "bare" not in plane.kube.of("Pod")
+    assert "w4" not in str(run_json("status")["data"]["settings"])
     assert [group for group, names in plane.groups().items() if "w4" in names] == ["masters", "etcd"]
     (taint,) = node(plane)["spec"]["taints"]
     assert taint["key"] in node(plane)["metadata"]["labels"]

@@ -18,6 +18,7 @@ from scaler.cli.main import app
 from scaler.cli.output import plan_view
 from scaler.cli.output.report import Output, Report
 from scaler.cloud import recipes
+from scaler.install import settings_record
 from scaler.model.base import Detail
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
@@ -44,7 +45,11 @@ def planned(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Show:
     """Return a function that runs a command with --plan on a fake cluster, and returns its output."""
 
     def run(command: str, *standby: str, **shape: Any) -> str:
-        opened(FakeControlPlane(tmp_path, *standby, **shape), monkeypatch, tmp_path)
+        plane = opened(FakeControlPlane(tmp_path, *standby, **shape), monkeypatch, tmp_path)
+        known = plane.session().cluster
+        for node in (*known.masters, *known.workers):
+            digest = settings_record.digest(known, node, master=node in known.masters)
+            plane.fakes.kube.annotate([node.name], {settings_record.ANNOTATION: digest})
         result = invoke_cli(*command.split(), "--plan")
         assert result.exit_code == 0, result.output
         sys.stdout.write(result.stdout)

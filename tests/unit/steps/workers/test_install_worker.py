@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -7,10 +8,12 @@ import pytest
 from scaler.errors import StepError
 from scaler.gateways.ansible.playbooks import UNREACHABLE, Lost
 from scaler.gateways.local.files import sha256
+from scaler.install import settings_record
 from scaler.install.workers import POD_CIDRS, TOKEN_IDS
 from scaler.steps.workers import issue_credentials
 from scaler.steps.workers.install_worker import INSTALL_WORKER as STEP
 from scaler.steps.workers.install_worker import REMOVAL
+from scaler.steps.workers.register_nodes import REGISTER_NODES
 from tests.fakes.context import RUN, Fakes, host, hosts
 
 if TYPE_CHECKING:
@@ -107,3 +110,17 @@ def test_the_description_leaves_out_unused_roles(fakes: Fakes) -> None:
     assert "cni_plugins" not in roles
     assert "images" not in roles
     assert "routed" in roles
+
+
+@pytest.mark.parametrize("case", ["init", "repeated init", "adopted"])
+def test_settings_are_recorded_only_if_all_files_come_from_the_inventory(tmp_path: Path, case: str) -> None:
+    fakes = Fakes(tmp_path, [host("m1", 1)], masters_from_reference=case == "adopted")
+    context = fakes.context
+    context.plan = context.plan.model_copy(update={"change": "init", "adds_to": "masters"})
+    first_run = "an earlier run" if case == "repeated init" else RUN
+    fakes.ssh.machines["m1"].files["/var/lib/scaler/worker.json"] = json.dumps({"first_run": first_run})
+    for step in (REGISTER_NODES, issue_credentials.ISSUE_CREDENTIALS, STEP):
+        assert step.apply(context, fakes.hosts) == {}
+    recorded = fakes.kube.of("Node")["m1"]["metadata"]["annotations"].get(settings_record.ANNOTATION)
+    digest = settings_record.digest(context.cluster, fakes.hosts[0], master=True)
+    assert recorded == (digest if case == "init" else None)
