@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 UNIT = "kube-apiserver.service"
 
 
-def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.FileChange]:
+def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.TextChange]:
     """Return the file changes that set --etcd-servers to ``urls``; raises PreflightError if no file has the flag."""
     setup = find(ssh, host, ["kube-apiserver"])
     texts = {path: setup.text(path) for path in setup.files}
@@ -28,7 +28,7 @@ def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.F
             f"{host.name}: kube-apiserver.service is not running, or none of its files sets --etcd-servers",
             hint="set --etcd-servers in the unit, or in an environment file without secrets",
         )
-    return [host_files.FileChange(path, texts[path], text) for path, text in changed.items()]
+    return [host_files.TextChange(path, texts[path], text) for path, text in changed.items()]
 
 
 def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:

@@ -1,4 +1,4 @@
-"""What ``scaler apply`` changes on hosts that are installed already. These values are journaled, and have no secrets."""
+"""What ``scaler apply`` changes on installed hosts. These values are journaled, and have no secrets."""
 
 from __future__ import annotations
 

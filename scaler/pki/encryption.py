@@ -64,7 +64,7 @@ class EncryptionConfiguration(ApiObject):
         return False
 
     def lacking_keys(self, other: EncryptionConfiguration, *, only_first: bool = False) -> list[str]:
-        """Describe the keys of ``other`` that this configuration lacks; ``only_first`` are those that it writes with."""
+        """Describe the keys of ``other`` that this one lacks; ``only_first`` are those that it writes with."""
         resources: set[str] = set()
         for rule in (*self.rules, *other.rules):
             resources.update(rule.resources)

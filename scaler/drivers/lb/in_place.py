@@ -131,7 +131,7 @@ def _write(
         program.must_be_reloadable(host)
         old = program.files[path]
         new = backend_lines.with_backends(old, clients.masters_by_name, wanted, aside)
-        change = host_files.FileChange(path, old, new)
+        change = host_files.TextChange(path, old, new)
         if only_validate:
             host_files.validate(clients.ssh, host, change, program.check)
             continue
@@ -140,7 +140,7 @@ def _write(
 
 
 def _with_own_lines(
-    clients: BalancerClients, host: Host, change: host_files.FileChange, wanted: Mapping[str, str]
+    clients: BalancerClients, host: Host, change: host_files.TextChange, wanted: Mapping[str, str]
 ) -> str:
     """Return the new text. A deleted line that is unlike the others is kept in a copy, and returns in a rollback."""
     known = clients.masters_by_name

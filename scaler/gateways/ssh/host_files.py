@@ -34,7 +34,7 @@ class UnitSetting(NamedTuple):
     variable: str = ""
 
 
-class FileChange(NamedTuple):
+class TextChange(NamedTuple):
     """A file with its old and its new text, as Latin-1."""
 
     path: str
@@ -57,12 +57,12 @@ def save(ssh: Ssh, host: Host, path: str, copy: str) -> None:
     host_script.must_change(ssh, host, "configuration.save", {"path": path, "copy": copy}, failed=failed)
 
 
-def validate(ssh: Ssh, host: Host, change: FileChange, check: Sequence[str]) -> None:
+def validate(ssh: Ssh, host: Host, change: TextChange, check: Sequence[str]) -> None:
     """Raise StepError if the command ``check`` refuses the new text; the file stays as it is."""
     _send_text(ssh, host, "configuration.validate", change, check=check)
 
 
-def replace(ssh: Ssh, host: Host, change: FileChange, *, check: Sequence[str] = (), reload: Sequence[str] = ()) -> None:
+def replace(ssh: Ssh, host: Host, change: TextChange, *, check: Sequence[str] = (), reload: Sequence[str] = ()) -> None:
     """Validate with the command ``check``, replace the file atomically, and run the command ``reload``.
 
     Owner and mode stay. Raises StepError, with the old file in place.
@@ -71,7 +71,7 @@ def replace(ssh: Ssh, host: Host, change: FileChange, *, check: Sequence[str] = 
     _send_text(ssh, host, "configuration.replace", change, old_sha256=old_sha256, check=check, reload=reload)
 
 
-def _send_text(ssh: Ssh, host: Host, operation: str, change: FileChange, **options: object) -> None:
+def _send_text(ssh: Ssh, host: Host, operation: str, change: TextChange, **options: object) -> None:
     failed = f"{change.path} stays as it was"
     request = {"path": change.path, "text": change.new, **options}
     result = host_script.must_change(ssh, host, operation, request, failed=failed)
@@ -81,10 +81,10 @@ def _send_text(ssh: Ssh, host: Host, operation: str, change: FileChange, **optio
         raise StepError(f"{failed}: {cause(backwards)}")
 
 
-def setting_changes(ssh: Ssh, host: Host, paths: Iterable[str], setting: UnitSetting) -> list[FileChange]:
+def setting_changes(ssh: Ssh, host: Host, paths: Iterable[str], setting: UnitSetting) -> list[TextChange]:
     """Return the change of each of a component's files that has ``setting``, also if it has that value already."""
     texts = {path: read(ssh, host, path) for path in paths}
-    return [FileChange(path, texts[path], new) for path, new in setting_lines.with_changes(texts, *setting).items()]
+    return [TextChange(path, texts[path], new) for path, new in setting_lines.with_changes(texts, *setting).items()]
 
 
 def write_setting(ssh: Ssh, host: Host, paths: Iterable[str], setting: UnitSetting) -> None:

@@ -86,7 +86,7 @@ def _write_etc_hosts(context: StepContext, host: Host, blocks: Mapping[str, str]
     for node, block in blocks.items():
         new = entry_lines.with_block(new, node, block)
     if new != old:
-        host_files.replace(context.ssh, host, host_files.FileChange(_HOSTS, old, new))
+        host_files.replace(context.ssh, host, host_files.TextChange(_HOSTS, old, new))
 
 
 def _remove_installer_lines(context: StepContext, master: Host, nodes: Sequence[str]) -> list[str]:
@@ -94,7 +94,7 @@ def _remove_installer_lines(context: StepContext, master: Host, nodes: Sequence[
     old = host_files.read(context.ssh, master, _HOSTS)
     new = reduce(entry_lines.without_installer_line, nodes, old)
     if new != old:
-        host_files.replace(context.ssh, master, host_files.FileChange(_HOSTS, old, new))
+        host_files.replace(context.ssh, master, host_files.TextChange(_HOSTS, old, new))
     return sorted(entry_lines.names_in(new).intersection(nodes))
 
 
@@ -121,7 +121,7 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
             raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
         _set_kernel_route(context, host, address, cidr, pod_network)
     if new_text != old_text:
-        change = host_files.FileChange(entries.file, old_text, new_text)
+        change = host_files.TextChange(entries.file, old_text, new_text)
         host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_SYSTEMD)
 
 

@@ -12,6 +12,7 @@ from scaler.engine.journal import Journal
 from scaler.gateways.kube import Kube, NoAnswerError
 from scaler.model.certificates import HERE
 from scaler.pki import bundles
+from scaler.pki.names import names_in
 from tests.certificates import with_end
 from tests.fakes.certificates import CertifiedCluster, certificates_of
 from tests.fakes.kubelets import serving_spec
@@ -370,3 +371,16 @@ def test_killed_at_each_event_the_renewal_is_resumed_to_the_same_end(
             assert result["exit_code"] == 0, (number, result)
         must_be_renewed(cluster)
     assert number > 20
+
+
+def test_a_renewed_certificate_gets_the_new_names_of_the_inventory(
+    build: Build, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster = build(masters=1)
+    path = cluster.place("m1") / "apiserver.crt"
+    added = ("api.example.com", "192.0.2.99")
+    before = names_in(path.read_bytes())
+    # The fake's files are not at the paths of the roles.
+    monkeypatch.setattr("scaler.maintenance.certs.steps.files.extra_sans_by_path", lambda _: {str(path): added})
+    renew("--all", "m1")
+    assert names_in(path.read_bytes()) == {*before, *added}

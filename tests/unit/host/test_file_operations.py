@@ -42,7 +42,7 @@ def test_a_replaced_file_keeps_its_attributes_and_its_symlink(tmp_path: Path) ->
     except OSError:
         pytest.skip("the file system has no extended attributes")
     (tmp_path / "link").symlink_to(path)
-    host_files.replace(sandbox.ssh, HOST, host_files.FileChange(str(tmp_path / "link"), "old", "\xff\r\n"))
+    host_files.replace(sandbox.ssh, HOST, host_files.TextChange(str(tmp_path / "link"), "old", "\xff\r\n"))
     status = path.stat()
     assert (status.st_uid, status.st_gid, status.st_mode & 0o777) == (12, 34, 0o640)
     assert (path.read_bytes(), os.getxattr(path, "user.label")) == (b"\xff\r\n", b"kept")
@@ -52,7 +52,7 @@ def test_a_replaced_file_keeps_its_attributes_and_its_symlink(tmp_path: Path) ->
 def test_only_the_check_sees_the_new_text_at_the_path(tmp_path: Path) -> None:
     sandbox = Sandbox(tmp_path, RECORDS)
     path = sandbox.write("etc/config", "old")
-    change = host_files.FileChange(str(path), "old", "new")
+    change = host_files.TextChange(str(path), "old", "new")
     host_files.validate(sandbox.ssh, HOST, change, ["grep", "new", str(path)])
     with pytest.raises(StepError, match="stays as it was"):
         host_files.replace(sandbox.ssh, HOST, change, check=["grep", "old", str(path)])
@@ -68,7 +68,7 @@ def test_only_an_unedited_file_is_recorded_also_after_a_hangup(tmp_path: Path, t
     written.store({path: entry, "/same/content": entry}, records)
     sandbox.write("etc/config", text)
     for _ in range(2):
-        change = host_files.FileChange(path, text, "new")
+        change = host_files.TextChange(path, text, "new")
         host_files.replace(sandbox.ssh, HOST, change, reload=["sh", "-c", "kill -HUP $PPID"])
     expected = {**entry, "sha256": digest(path)} if text == "as written" else entry
     assert written_entries(records) == {path: expected, "/same/content": entry}

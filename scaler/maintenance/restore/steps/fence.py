@@ -114,7 +114,7 @@ def _keep_vip(context: StepContext, hosts: Sequence[Host]) -> None:
             why = f"{KEEPALIVED_CONFIGURATION} has no priority for {vip}"
             context.postpone(host.name, f"a returning host may take the VIP, so raise Keepalived's priority: {why}")
         elif new != old:
-            change = host_files.FileChange(KEEPALIVED_CONFIGURATION, old, new)
+            change = host_files.TextChange(KEEPALIVED_CONFIGURATION, old, new)
             host_files.replace(context.ssh, host, change, reload=host_files.RELOAD_KEEPALIVED)
 
 

@@ -83,8 +83,8 @@ class HostFiles:
         plugins = [path for path in self.binaries if path.endswith("/bridge") and path not in installed.digests]
         self.installed = facts.with_files(ssh, host, installed, [*self.wanted, *obsolete, *plugins])
 
-        wanted_texts = {path: _text_of(file) for path, file in self.wanted.items()}
-        # A file that the host lacks has no old values to compare with.
+        wanted_texts = {path: _text_of(file) for path, file in self.wanted.items() if not file.source}
+        # If the host lacks one of scaler's own files, there are no old values to compare with.
         self.old_texts = wanted_texts | self.installed.texts()
         self.new_texts = dict(self.old_texts)
         self._decide([path for path in obsolete if path in self.installed.files])
@@ -93,11 +93,13 @@ class HostFiles:
         """Return each group with changes, or with an interrupted run, and its units to restart in order."""
         restarts: dict[ServiceGroup, tuple[str, ...]] = dict.fromkeys(self.installed.unfinished, ())
         restarts |= {change.group: () for change in self.changes.values()}
-        for service in self.services:
-            group = group_of(service)
-            unit = f"{service}.service"
-            if service in self._restarted or unit in self.installed.unfinished.get(group, ()):
-                restarts[group] = (*restarts.get(group, ()), unit)
+        for name, bundle in self.bundles.items():
+            for unit in (entry["name"] for entry in bundle.units):
+                service = unit.removesuffix(".service")
+                # worker_files may name any unit, also the user's own haproxy.service.
+                group = "node" if name == "worker" else group_of(service)
+                if service in self._restarted or unit in self.installed.unfinished.get(group, ()):
+                    restarts[group] = (*restarts.get(group, ()), unit)
         return restarts
 
     @property
@@ -179,7 +181,7 @@ class HostFiles:
 
     def _conflict(self, file: RoleFile, found: InstalledFile | None) -> str:
         """Return why ``file`` can be neither written nor left as it is; empty if it can."""
-        if found and found.sha256 == _digest(file):
+        if not self.has_other_content(file.path):
             return ""
         if file.role == "images":
             archives = [path for path in self.binaries if path.startswith("/var/lib/scaler/images/")]
@@ -200,7 +202,7 @@ class HostFiles:
         if self._keeps_edit(file.path):
             self.warnings.append(f"{file.path} was changed by hand, and is kept")
             return False
-        if _was_renewed(file, found):
+        if file.source and _was_renewed(file, found):
             self.warnings.append(f"{file.path} was renewed on the host, and is kept; copy it to {file.source}")
             return False
         return True
@@ -233,7 +235,7 @@ class HostFiles:
             group=group,
             action="change" if found else "create",
             lines=changed_lines,
-            fingerprint=_fingerprint(file.content, self.cluster.name + file.path) if file.source else "",
+            fingerprint=_fingerprint(file.content, self.cluster.name + file.path) if _is_users(file) else "",
         )
 
     def _delete(self, path: str) -> None:
@@ -306,6 +308,8 @@ def _edit_has_all_changes(file: RoleFile, found: InstalledFile) -> bool:
         return True
     if found.text is None or file.secret:
         return False
+    if lines.have_same_effect(file.path, found.text, _text_of(file)):
+        return True
     try:
         return edited_files.keep_edits(found.text, found.last_text or "", _text_of(file), file.members) is not None
     except ScalerError:
@@ -321,9 +325,14 @@ def _was_renewed(file: RoleFile, found: InstalledFile) -> bool:
     return any(new.not_valid_before_utc > old.not_valid_before_utc for old, new in zip(wanted, present, strict=True))
 
 
+def _is_users(file: RoleFile) -> bool:
+    """Return whether ``file`` has the content of a user's file; the CA of a registry has no ``source``."""
+    return file.source is not None or file.path.endswith(".crt")
+
+
 def _content_lines(file: RoleFile, found: InstalledFile | None, *, by_hand: bool) -> tuple[str, ...]:
     old_text = found.text if found else ""
-    if file.secret or file.source or old_text is None or (found and found.secret):
+    if file.secret or _is_users(file) or old_text is None or (found and found.secret):
         return (lines.NOT_SHOWN,)
     return lines.changed_lines(file.path, old_text, _text_of(file), by_hand=by_hand)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler import assets
 from scaler.maintenance.settings.compare.values import PROGRAM
 from scaler.model.redaction import redact
 
@@ -32,6 +33,7 @@ class _Fixed(NamedTuple):
     default: str = ""
     needs_new_host: bool = False
     may_grow: bool = False
+    hint: str = RESTORE
 
 
 def _of_host(title: str, names: tuple[str, ...], reason: str, default: str = "") -> _Fixed:
@@ -42,6 +44,7 @@ _POD_ADDRESSES = "Nodes and pods keep their addresses"
 _IDENTITY = "its certificates and the cluster know the host by it"
 _ETCD_DATA = "the member would start without its data"
 _ROUTES = "changed and unchanged nodes would lose the routes to each other's pods"
+_ALL_AT_ONCE = f"change all nodes at once, as in {assets.page('reference/cni.md')}"
 _CGROUPS = "existing pods stay in their cgroups"
 _CONTAINERS = "existing images and containers would be lost"
 _TOKENS = "the tokens of running pods would become invalid"
@@ -103,8 +106,8 @@ _FIXED = {
         ),
     ),
     "pod-routes": (
-        _Fixed("cni_routing", ("--routing",), _ROUTES, "static"),
-        _Fixed("cni_as_number", ("--as-number",), _ROUTES),
+        _Fixed("cni_routing", ("--routing",), _ROUTES, "static", hint=_ALL_AT_ONCE),
+        _Fixed("cni_as_number", ("--as-number",), _ROUTES, hint=_ALL_AT_ONCE),
     ),
 }
 
@@ -118,4 +121,4 @@ def refusals(service: str, old: EffectiveValues, new: EffectiveValues) -> Iterat
         if before != after and not has_grown:
             change = redact(f"from {before or 'no value'} to {after or 'no value'}")
             message = f"{setting.title} cannot change {change}: {setting.reason}"
-            yield SettingsRefusal(message, needs_new_host=setting.needs_new_host)
+            yield SettingsRefusal(message, setting.hint, needs_new_host=setting.needs_new_host)

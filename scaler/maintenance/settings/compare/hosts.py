@@ -10,7 +10,7 @@ from scaler.gateways.kube import kubeconfig, pods
 from scaler.gateways.ssh import on_each
 from scaler.host.unit_files import parse_unit
 from scaler.install.masters import QUOTA
-from scaler.maintenance.settings.compare import credentials, drains, fixed, installation
+from scaler.maintenance.settings.compare import credentials, drains, fixed, installation, objects
 from scaler.maintenance.settings.compare.facts import unit_path
 from scaler.maintenance.settings.compare.files import HostFiles
 from scaler.maintenance.settings.compare.fixed import SettingsRefusal
@@ -74,8 +74,12 @@ def compare_hosts(
     masters = [files for files in compared.values() if "master" in files.bundles]
     _refuse(cluster, {name: list(_file_refusals(files, masters, validator)) for name, files in compared.items()})
 
+    if masters:
+        masters[0].warnings += objects.dns_warnings(session.kube, cluster.settings)
     for name, change in _changes(session, state, compared).items():
         files = compared[name]
+        if node := state.node(name):
+            files.warnings += objects.node_warnings(cluster, files.host, node)
         conflicts = (*files.conflicts, *installation.other_programs(files, session.store))
         results[name] = HostComparison(change, tuple(files.warnings), conflicts, files.installed.machine_id)
     return {host.name: results[host.name] for host in hosts}

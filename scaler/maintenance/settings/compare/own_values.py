@@ -42,10 +42,8 @@ class OwnValues:
         variables.update(self._of_node())
         variables.update(self._of_control_plane())
         variables.update(self._backends())
-        for name, value in (*self._node_defaults(), *self._keepalived_defaults()):
-            if self._inventory.get(name) in (None, ""):
-                variables[name] = value
-        return variables
+        defaults = (*self._node_defaults(), *self._keepalived_defaults())
+        return variables | {name: value for name, value in defaults if self._inventory.get(name) in (None, "")}
 
     def etcd_config(self) -> dict[str, Any]:
         """Return the inventory's ``etcd_config``; without a quota there, the member keeps its own."""
