@@ -57,7 +57,7 @@ def record_kernel(sysctl_files: Iterable[str]) -> Dict[str, Any]:
 def restore_kernel(before: Optional[Dict[str, Any]]) -> List[str]:
     """Restore the settings of ``before``, and return what stays on the host, in words for the operator."""
     run(["systemctl", "stop", "kubepods.slice"], timeout=60)
-    stays = [f"the images in {path}" for path in DATA if (ROOT / path[1:]).is_dir()]
+    stays = [f"the images in {path}" for path in _data_directories() if (ROOT / path[1:]).is_dir()]
     until_boot = [] if _is_container() else ["loaded kernel modules with their settings, and AppArmor profiles"]
     if before is None:
         # Without kube-proxy's rules, this setting lets other hosts reach what listens on loopback.
@@ -72,6 +72,13 @@ def restore_kernel(before: Optional[Dict[str, Any]]) -> List[str]:
             if not (bridges and FOR_BRIDGES.fullmatch(name)) and not _write(name, value):
                 until_boot.append(f"sysctl {name}")
     return stays + ([f"kernel state that a reboot resets: {', '.join(until_boot)}"] if until_boot else [])
+
+
+def _data_directories() -> List[str]:
+    """Return the directories in which a runtime may have images; containerd's configuration is not removed yet."""
+    config = ROOT / "etc/containerd/config.toml"
+    roots = re.findall(r"(?m)^root *= *[\"'](/[^\"']+)", read(config)) if config.is_file() else []
+    return sorted({*DATA, *roots})
 
 
 def _write(name: str, value: str) -> bool:

@@ -106,7 +106,8 @@ def input_error(
         # The input of a finding about a whole model is all its fields; the message names those that matter.
         has_input = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
         mistyped_password = finding["type"] == "extra_forbidden" and re.search("power|pas+w", path.rpartition(".")[2])
-        may_be_secret = mistyped_password or "registries" in finding["loc"] or _has_password(value)
+        in_secret_variable = "registries" in finding["loc"] or "containerd_config" in finding["loc"]
+        may_be_secret = mistyped_password or in_secret_variable or _has_password(value)
         given = f" (given: {_without_logins(value)})" if has_input and not may_be_secret else ""
         message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):

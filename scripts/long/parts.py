@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 # Files that use the same cluster. Any other file of tests/lab is a part by itself.
 MERGED = {
     "joining": "admission bundle like_old_nodes lost_connection new_address node_system ordinary_hosts "
-    "peer_without_certificate refusals systems transfer two_controllers untested",
+    "peer_without_certificate refusals registry_login systems transfer two_controllers untested",
     "leaving": "drain_starts_pods evicted_workloads host_returned removed_nodes workers_leave workloads",
     "failures": "existing_clusters interrupted unfinished",
     "automation": "autoscaler certs_job cloud_pools externalgrpc next_spare power renewal standby",

@@ -58,3 +58,10 @@ def test_without_a_record_route_localnet_is_reset_and_a_reboot_is_advised(kernel
 def test_a_container_leaves_the_settings_of_its_machine_alone(kernel: Any, tmp_path: Path) -> None:
     (tmp_path / "run/systemd/container").mkdir(parents=True)
     assert set(kernel.record_kernel([])["sysctls"]) == {FORWARD, LOCALNET}
+
+
+def test_the_images_in_another_root_are_named(kernel: Any, tmp_path: Path) -> None:
+    for directory in ("data/images", "etc/containerd"):
+        (tmp_path / directory).mkdir(parents=True)
+    (tmp_path / "etc/containerd/config.toml").write_text('root = "/data/images"\n')
+    assert naming("/data/images") in kernel.restore_kernel(None)

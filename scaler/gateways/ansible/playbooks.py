@@ -37,7 +37,9 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 # With a tag Ansible would read these as none, booleans, dates or numbers in spite of quotes. None can be a template.
-_OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+-]*(\.[\w+-]*)?")
+_OTHER_TYPE = re.compile(
+    r"(?i)(|[~=!&*]|<<|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+ -]*(\.[\w:+ -]*)?)\n?"
+)
 # OpenSSH and Ansible report their timeouts only as text.
 _TIMED_OUT = re.compile(r"(via|over) ssh: .*(timed out|not responding)|Timeout \(\d+s\) waiting", re.DOTALL)
 

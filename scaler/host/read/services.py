@@ -179,13 +179,15 @@ def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]], regist
     own = [] if given else list(filter(os.path.isdir, (top + registry, top + "_default")))
     hosts = text(own[0] + "/hosts.toml") if own else ""
     default = ["https://" + ("registry-1.docker.io" if registry == "docker.io" else registry)]
-    default += ["http://" + registry] if is_exempt(registry.partition(":")[0], 0, "") else []
+    registries = registries or {}
+    if is_exempt(registry.partition(":")[0], 0, "") and not registries.get(registry, {}).get("ca"):
+        default.append("http://" + registry)
     servers = given or re.findall(r"(?m)^\s*\[host\.[\"'](https?://[^\"']+)[\"']\]", hosts)
     results = []
     for server in servers + (re.findall(r"(?m)^\s*server\s*=\s*[\"'](https?://[^\"']+)", hosts) or default):
         base = server.rstrip("/") + ("" if "/v2" in server else "/v2")
         url = "%s/%s/manifests/%s?ns=%s" % (base, name, pinned or tag or "latest", registry)
-        access = (registries or {}).get(urllib.parse.urlsplit(url).netloc, {})
+        access = registries.get(urllib.parse.urlsplit(url).netloc, {})
         # The host's own files may have a CA. A login is never sent over TLS that is not verified.
         verify = not own or bool(access.get("ca"))
         request = partial(fetch_manifest, url, variables, verify=verify, **(access if verify else {}))

@@ -9,15 +9,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.errors import InputError
 from scaler.facts.components import read
 from scaler.facts.components.model import Text
+from scaler.gateways.inventory import node_inputs
 from scaler.install import component_files
 from scaler.lint import rules
 from scaler.lint.rules.values import feature_gates
 from scaler.maintenance.upgrade import facts
 from scaler.maintenance.upgrade.versions import containerd_successors
-from scaler.model import component_versions, edited_files, node_features, profiles
+from scaler.model import component_versions, containerd_config, edited_files, node_features, profiles
 from scaler.model.redaction import redact
+from scaler.model.registries import PASSWORDS_PATH
 from scaler.model.upgrade import CONTROL_PLANE, MEMBER, NODE, RUNTIME, HostUpgrade, project_of
 from scaler.model.versions import minor, parts, release
 from scaler.plan.departure import masters_by_alias
@@ -94,6 +97,10 @@ class HostCheck:
                 )
                 texts = {}
             files |= {path: _changed_lines(self._texts(name)[path], text) for path, text in texts.items()}
+            if config := texts.get(containerd_config.PATH):
+                errors += self._containerd_errors(config)
+                if PASSWORDS_PATH in config:
+                    files[PASSWORDS_PATH] = "write the logins in the format of config.toml"
             findings, known = self._lint(name, pending, texts), {each.message for each in self._lint(name, [], {})}
             errors += [finding_text(each) for each in findings if each.error] or self._refusals(name, pending, texts)
             # The other warnings are not about this upgrade.
@@ -112,6 +119,15 @@ class HostCheck:
             unverified=tuple(filter(self._runs_new_version, pending)),
         )
         return CheckedHost(change, sorted(errors), sorted(warnings))
+
+    def _containerd_errors(self, config: str) -> Iterator[str]:
+        """Yield the reasons why the host cannot get ``config`` as its config.toml."""
+        if reason := containerd_config.storage_change(self._texts("containerd")[containerd_config.PATH], config):
+            yield f"{reason}; remove the node and add it again, or revert containerd_config"
+        try:
+            node_inputs.read_registries(self._cluster, self._host)
+        except InputError as error:
+            yield error.with_hint
 
     def _wanted(self, name: str) -> str:
         return self._upgrade.versions[project_of(name)]

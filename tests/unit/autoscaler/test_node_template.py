@@ -69,3 +69,11 @@ def test_the_architecture_is_that_of_the_hosts_on_standby(arches: tuple[str, str
     node = template(seen.model_copy(update={"cluster": seen.cluster.model_copy(update={"standby": standby})}), "batch")
     assert node is not None
     assert node.labels.get("kubernetes.io/arch") == label
+
+
+def test_has_the_max_pods_of_the_pools_kubelet() -> None:
+    fleet = Fleet()
+    fleet.pools = {"web": {"kubelet_config": {"maxPods": 30}}, "batch": {}}
+    node = template(fleet.inspect(), "web")
+    assert node is not None
+    assert node.allocatable["pods"] == "30"

@@ -6,10 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.facts.components import collect
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.ssh import host_script, on_each
 from scaler.install import component_files
 from scaler.model.base import Value
 from scaler.model.component_versions import VARIABLES
+from scaler.model.registries import PASSWORDS_PATH
 from scaler.model.upgrade import COMPONENTS, project_of
 from scaler.model.versions import parts
 from scaler.steps import units
@@ -41,17 +43,22 @@ def paths_of(context: StepContext, host: Host, among: Collection[str] = COMPONEN
     """Return the files that are replaced on ``host``, by component."""
     upgrade = upgrade_in(context.plan)
     own, settings = upgrade.on(host.name), upgrade.applied_to(context.cluster.settings)
-    return {
+    paths = {
         name: [*component_files.binary_paths(settings, name), *(own.files.keys() & component_files.text_files(name))]
         for name in own.among(among)
     }
+    if "containerd" in paths and PASSWORDS_PATH in own.files:
+        paths["containerd"].append(PASSWORDS_PATH)
+    return paths
 
 
 def variables(context: StepContext, host: Host, among: Collection[str] = COMPONENTS) -> dict[str, Any]:
     """Return the variables with which the playbook installs the new files of ``host``."""
     upgrade = upgrade_in(context.plan)
     own = upgrade.on(host.name)
+    logins = {"registries": node_inputs.read_registries(context.cluster, host)} if PASSWORDS_PATH in own.files else {}
     return {
+        **logins,
         **{VARIABLES[project]: version for project, version in upgrade.versions.items()},
         **own.variables,
         "overwrite_files": list(own.overwritten),
