@@ -38,6 +38,10 @@ class PlacedFile:
     def text(self) -> str:
         return self.edit or self.written.content.decode()
 
+    def is_read_by(self, unit: str) -> bool:
+        # The role restarts no running member for its configuration.
+        return unit in self.written.units or (unit == ETCD and self.written.path.startswith("/etc/etcd/"))
+
     def facts(self) -> dict[str, Any]:
         facts = {key: getattr(self.written, key) for key in ("mode", "owner", "group", "secret")}
         facts |= {"text": self.text, "sha256": hashlib.sha256(self.text.encode()).hexdigest()}
@@ -261,7 +265,7 @@ class FilesOnHosts:
 
     def _load(self, name: str, unit: str) -> dict[str, str]:
         self.log.append(f"{name} {unit.removesuffix('.service')}")
-        loaded = "".join(file.text for file in self._files[name].values() if unit in file.written.units)
+        loaded = "".join(file.text for file in self._files[name].values() if file.is_read_by(unit))
         self._loaded[name, unit] = loaded
         crashing = self._plane.fakes.ssh.machines[name].crashing
         crashing.pop(unit, None)

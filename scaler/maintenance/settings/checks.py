@@ -7,7 +7,6 @@ import shlex
 from typing import TYPE_CHECKING
 
 from scaler.app.control_plane import balancer_checks
-from scaler.errors import GuardError
 from scaler.gateways.kube import ForbiddenError, resources
 from scaler.maintenance.settings import recipe
 from scaler.maintenance.settings.steps.control_plane import restart_for
@@ -26,22 +25,26 @@ if TYPE_CHECKING:
 _FORWARD = re.compile(r"(?m)^\s*forward\s+\.\s+([^{#\n]+)")
 
 
+def unsafe_restarts(context: StepContext, changes: Mapping[str, HostChange]) -> dict[str, str]:
+    """Return why etcd or the API servers cannot restart now, by their group of services."""
+    reasons: dict[str, str] = {}
+    for name, group in recipe.control_plane_turns(changes):
+        if group in changes[name].unfinished:
+            # This group may be down until its turn, so only the run can guard the restarts.
+            break
+        restart = restart_for(context, context.cluster.control_plane[name], group, changes[name])
+        if group not in reasons and (refusal := restart.refusal()):
+            service = "etcd member" if group == "etcd" else "API server"
+            reasons[group] = f"its {service} cannot restart: {refusal.text}; {refusal.hint}"
+    return reasons
+
+
 def inspect_restarts(context: StepContext, changes: Mapping[str, HostChange]) -> list[str]:
-    """Return the warnings for the restarts of etcd and the API servers; raises GuardError if one is not safe."""
+    """Return the warnings for the restarts of etcd and the API servers; raises an error for a stale load balancer."""
     members = [name for name, change in changes.items() if change.restarts.get("etcd")]
     masters = [name for name, change in changes.items() if change.restarts.get("apiserver")]
     if not (members or masters):
         return []
-    for name, group in recipe.control_plane_turns(changes):
-        restart = restart_for(context, context.cluster.control_plane[name], group, changes[name])
-        if refusal := restart.refusal():
-            raise GuardError(
-                f"{name} cannot restart with its new settings: {refusal.text}",
-                hint=f"{refusal.hint}; nothing was changed",
-            )
-        if group in changes[name].unfinished:
-            # This group may be down until its turn. The run guards the later restarts.
-            break
     return [*balancer_checks.inspect(context), *outage_warnings(context.cluster, members, masters)]
 
 

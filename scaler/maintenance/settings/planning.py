@@ -126,7 +126,7 @@ class _Planner:
     # Differences.
 
     def compare_files(self, progress: Callable[[str], None]) -> None:
-        """Find the changes of files, and refuse those whose restarts are not safe."""
+        """Find the changes of files, and skip those whose restarts are not safe."""
         hosts = [self.hosts[name] for name in self._available()]
         results = compare_hosts(self.session, self.state, hosts, progress)
         comparisons = {}
@@ -147,19 +147,21 @@ class _Planner:
             # An error shows first on a load balancer without the VIP.
             last = {balancer.name for balancer in backends.vip_holder_last(self.context, serving)[-1:]}
             order.sort(key=lambda name: name in last)
+        unsafe_restarts = checks.unsafe_restarts(self.context, {name: comparisons[name].change for name in order})
         for name in order:
-            self._add_comparison(name, comparisons[name])
+            self._add_comparison(name, comparisons[name], unsafe_restarts)
         self.warnings += checks.inspect_restarts(self.context, self.changes)
         self.warnings += checks.dns_warnings(self.session)
 
-    def _add_comparison(self, name: str, comparison: HostComparison) -> None:
+    def _add_comparison(self, name: str, comparison: HostComparison, unsafe_restarts: dict[str, str]) -> None:
         change = comparison.change
         self.warnings += [f"{name}: {warning}" for warning in comparison.warnings]
         reasons = list(comparison.conflicts)
         for group in comparison.change.restarts:
             # An unfinished change may be the cause of a fault. Any other fault would fail the verification.
-            if not change.unfinished and (fault := self._fault_of(name, group)):
-                reasons.append(fault)
+            fault = "" if change.unfinished else self._fault_of(name, group)
+            if reason := fault or unsafe_restarts.get(group):
+                reasons.append(reason)
                 change = _without_group(change, group)
         if change.restarts:
             self.changes[name] = change

@@ -55,6 +55,10 @@ def apply(*options: str, succeeds: bool = True) -> dict[str, Any]:
     return ended
 
 
+def failure() -> str:
+    return " ".join(apply(succeeds=False)["error"]["message"].split())
+
+
 def printed_plan() -> str:
     return " ".join(invoke_cli("apply", "--plan").output.split())
 
@@ -141,7 +145,7 @@ def test_verified_api_servers_stay_and_block_nothing_after_a_node_has_failed(bui
     cluster = build()
     cluster.role_variables["all"] = {**API_SERVER, "kubelet_environment": ["TOKEN=hunter2hunter2"]}
     cluster.files_on_hosts.fatal.add("hunter2hunter2")
-    assert "hunter2" not in apply(succeeds=False)["error"]["message"]
+    assert "hunter2" not in failure()
     assert cluster.files_on_hosts.hosts_with("hunter2") == set()
     assert_settled(cluster, *MASTERS)
 
@@ -174,7 +178,7 @@ def test_a_drain_keeps_the_cordon_of_a_person(build: Build) -> None:
     cluster = build(masters=1)
     cluster.role_variables = dict.fromkeys(WORKERS, DRAINING)
     cluster.kube.cordon(["w2"])
-    assert printed_plan() == naming("drain: the kubelet", "cpuManagerPolicy")
+    assert printed_plan() == naming("cpuManagerPolicy", "drain: the kubelet")
     apply()
     assert cluster.reboots.cordoned() == {"w2"}
     assert "w2" not in {pod["spec"].get("nodeName") for pod in cluster.kube.of("Pod").values()}
@@ -185,7 +189,7 @@ def test_workers_with_a_fault_are_named_and_follow_later(build: Build) -> None:
     cluster.role_variables["all"] = KUBELET
     cluster.power_off("w1")
     cluster.reboots.set_ready("w2", "False")
-    assert apply(succeeds=False)["error"]["message"] == naming("w1", "w2", "not Ready")
+    assert failure() == naming("w1", "w2", "not Ready")
     assert_settled(cluster, "m1", "w3")
     cluster.power_on("w1")
     cluster.reboots.set_ready("w2", "True")
@@ -198,7 +202,7 @@ def test_an_edited_file_and_another_machine_get_neither_settings_nor_annotation(
     cluster.role_variables["all"] = KUBELET
     cluster.files_on_hosts.edit("w1", CONFIG, "eventBurst: 7")
     cluster.kube.of("Node")["w2"]["status"]["nodeInfo"]["machineID"] = "another"
-    assert apply(succeeds=False)["error"]["message"] == naming("w1", CONFIG, "w2", "machine-id")
+    assert failure() == naming("w2", "machine-id", "w1", CONFIG)
     assert annotated(cluster) == {"m1", "w3"}
     assert_settled(cluster, "m1", "w3")
 
@@ -206,10 +210,10 @@ def test_an_edited_file_and_another_machine_get_neither_settings_nor_annotation(
 def test_a_master_that_is_off_blocks_only_the_restarts_of_etcd(build: Build) -> None:
     cluster = build()
     cluster.power_off("m3")
-    cluster.role_variables["all"] = ETCD
-    assert (apply(succeeds=False)["exit_code"], cluster.files_on_hosts.log) == (5, [])
-    cluster.role_variables["all"] = {**API_SERVER, **KUBELET}
-    assert apply(succeeds=False)["error"]["message"] == naming("m3")
+    cluster.role_variables["all"] = {**ETCD, **API_SERVER, **KUBELET}
+    assert failure() == naming("m1", "quorum", "m3 is down")
+    assert cluster.files_on_hosts.hosts_with("snapshot-count: 4321") == set()
+    assert cluster.files_on_hosts.hosts_running("inflight=4321") == {"m1", "m2"}
     assert_settled(cluster, "m1", "m2", *WORKERS)
     assert cluster.outages == []
 
@@ -308,3 +312,32 @@ def test_a_run_that_is_killed_at_any_event_is_finished(
             assert ended["exit_code"] == 0, ended["error"]
         assert_settled(cluster, *cluster.role_variables)
     assert number > 50
+
+
+def test_the_last_ready_api_server_is_not_restarted(build: Build) -> None:
+    cluster = build(masters=2, etcd=3)
+    cluster.sick.add(("m2", "kube-apiserver.service"))
+    cluster.role_variables["all"] = {**ETCD, **API_SERVER}
+    assert failure() == naming("m1", "cannot restart", "m2 is not ready")
+    assert cluster.files_on_hosts.log == ["e1 etcd", "e2 etcd", "e3 etcd"]
+
+
+def test_a_taint_that_evicts_pods_drains_first_or_is_refused(build: Build) -> None:
+    cluster = build(masters=1)
+    change_settings(cluster, pools={"web": {"taints": ["only=batch:NoExecute"]}})
+    apply(succeeds=False)
+    assert not cluster.kube.of("Node")["w1"]["spec"].get("taints")
+    cluster.kube.of("Node")["m1"]["spec"]["taints"] = []
+    apply()
+    assert {pod["spec"].get("nodeName") for pod in cluster.kube.of("Pod").values()} == {"m1"}
+    assert cluster.kube.of("Node")["w1"]["spec"]["taints"] == [{"key": "only", "value": "batch", "effect": "NoExecute"}]
+    assert_settled(cluster)
+
+
+def test_a_worker_in_an_unfinished_reboot_is_skipped(build: Build) -> None:
+    cluster = build(masters=1)
+    cluster.reboots.sick.add("w1")
+    run_json("reboot", "w1", "--yes")
+    cluster.role_variables["w1"] = cluster.role_variables["m1"] = KUBELET
+    assert failure() == naming("w1", "scaler runs resume")
+    assert cluster.files_on_hosts.log == ["m1 kubelet"]
