@@ -14,10 +14,12 @@ from typing import Any
 import pytest
 import trustme
 import yaml
+from ansible.parsing.dataloader import DataLoader
 
 from scaler import assets
 from scaler.app.inventory import show
 from scaler.errors import InputError
+from scaler.gateways.ansible import playbooks
 from scaler.gateways.inventory import reading
 from scaler.gateways.local.process import run
 from scaler.install import role_files
@@ -257,3 +259,9 @@ def test_a_playbook_by_hand_sends_the_same_files(tmp_path: Path, monkeypatch: py
     entries = json.loads(ast.literal_eval(request))["params"]["files"]
     sent = {entry["dest"]: entry["content"] for entry in entries if entry["dest"] not in expected.unrendered_paths}
     assert sent == {file.path: base64.b64encode(file.content).decode() for file in expected.files}
+
+
+@pytest.mark.parametrize("password", ["=", "<<", "*", "007\n", "yes\n", "2020-01-01 10:00:00.5", "{{ a }}\x1b😀"])
+def test_ansible_reads_any_password_as_text(tmp_path: Path, password: str) -> None:
+    playbooks._yaml().dump(playbooks._unsafe({"password": password}), tmp_path / "inventory.yml")
+    assert DataLoader().load((tmp_path / "inventory.yml").read_text()) == {"password": password}

@@ -412,7 +412,7 @@ runc_version: "1.4.5"
 
 # Mode of kube-proxy: iptables, ipvs, nftables (from 1.29 on), or none if something replaces kube-proxy. Empty: a new
 # node gets the mode of the existing nodes, the first node of a cluster gets iptables. A mode that differs from the
-# existing nodes is refused.
+# existing nodes is refused by add-node; scaler apply changes it.
 # kube_proxy_mode: ""
 
 # Scheduler of mode ipvs: rr, wrr, lc, sh and so on. Empty: that of the existing nodes, or rr for the first node of a

@@ -174,15 +174,18 @@ class HostCheck:
         variables = self._cluster.variables_of(self._host) | self._variables
         settings = self._upgrade.applied_to(self._cluster.settings)
         present = next(iter(self._installed.versions_of(name)), self._wanted(name))
-        old = component_files.render(
-            name, settings, variables | {component_versions.VARIABLES[project_of(name)]: present}
-        )
+        present_version = {component_versions.VARIABLES[project_of(name)]: present}
+        try:
+            old = component_files.render(name, settings, variables | present_version)
+        except InputError:
+            # containerd_config may have settings that only the new version knows.
+            old = {}
         new, texts = component_files.render(name, settings, variables), self._texts(name)
         refused = any(each.error for each in self._lint(name, pending, {})) or bool(self._refusals(name, pending, {}))
         # This machine may be unable to run the new binary, and any minor can remove a gate.
         new_minor = minor(present) < minor(self._wanted(name))
         drops_gates = new_minor and bool(self._gates(name, {}) - self._gates(name, new))
-        changed = [path for path in new if refused or drops_gates or new[path] != old[path]]
+        changed = [path for path in new if refused or drops_gates or new[path] != old.get(path)]
         return {path: new[path] for path in changed if path in texts and texts[path] != new[path]}
 
     def _gates(self, name: str, texts: Mapping[str, str]) -> set[tuple[str, str]]:

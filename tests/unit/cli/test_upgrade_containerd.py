@@ -1,0 +1,59 @@
+"""An upgrade to containerd 2 takes containerd_config and the logins of registries along."""
+
+from __future__ import annotations
+
+import tomllib
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.gateways.ansible.templates import render_as_role
+from scaler.model.containerd_config import PATH
+from scaler.model.registries import PASSWORDS_PATH, RegistryAccess
+from tests.fakes.upgrades import UpgradingCluster
+from tests.messages import naming
+from tests.node_settings import CRI, IMAGES
+from tests.unit.cli.commands import opened
+from tests.unit.cli.upgrades import OLD, refusal, upgrade
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+TO_VERSION_2 = ("--to", OLD, "--with", "containerd=2.1")
+
+
+@pytest.fixture
+def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> UpgradingCluster:
+    fake = UpgradingCluster(tmp_path, masters=1)
+    opened(fake, monkeypatch, tmp_path)
+    return fake
+
+
+def set_config(monkeypatch: pytest.MonkeyPatch, config: object) -> None:
+    monkeypatch.setattr("scaler.model.inventory.Cluster._own_variables", lambda *_: {"containerd_config": config})
+
+
+def test_settings_and_logins_get_the_new_format(cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_config(monkeypatch, {"plugins": {CRI: {"max_concurrent_downloads": 7}, IMAGES: {"use_local_image_pull": True}}})
+    cluster.change_settings(
+        registries={"r.test": RegistryAccess.model_validate({"username": "a", "password": "hunter2"})}
+    )
+    install_components = cluster.fakes.playbooks.programs["upgrade.yml"]
+    logins = {}
+
+    def install(host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
+        if PASSWORDS_PATH in variables["scaler_files"]:
+            logins[host.name] = render_as_role("containerd", "containerd/registry-passwords.toml.j2", variables)
+        return install_components(host, variables, check)
+
+    cluster.fakes.playbooks.programs["upgrade.yml"] = install
+    assert "hunter2" not in str(upgrade(*TO_VERSION_2))
+    assert tomllib.loads(cluster.software["w1"].texts[PATH])["plugins"][IMAGES]["max_concurrent_downloads"] == 7
+    assert "r.test" in tomllib.loads(logins["w1"])["plugins"][IMAGES]["registry"]["configs"]
+
+
+def test_an_upgrade_does_not_move_the_root(cluster: UpgradingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_config(monkeypatch, {"root": "/data"})
+    assert refusal(cluster, *TO_VERSION_2)["message"] == naming("root", "/data")
