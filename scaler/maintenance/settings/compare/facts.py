@@ -10,6 +10,7 @@ from pydantic import Field
 from scaler.facts.components.collect import SetUp, Unit
 from scaler.facts.components.model import Text
 from scaler.gateways.ssh import host_script
+from scaler.maintenance.settings.compare.values import parse_fields
 from scaler.model import profiles
 from scaler.model.base import Value
 from scaler.model.inventory import DEFAULT_PYTHON
@@ -83,8 +84,15 @@ class InstalledHost(_Files):
         return set[str]().union(*self.receipts.values())
 
     def texts(self) -> dict[str, str]:
-        """Return the text of each file; for a deleted one, the text with which its service has started."""
-        return self.deleted | {path: file.text for path, file in self.files.items() if file.text is not None}
+        """Return the text of each file; for a deleted or broken one, the text that scaler wrote."""
+        texts = dict(self.deleted)
+        for path, file in self.files.items():
+            if file.text is None:
+                continue
+            texts[path] = file.text
+            if file.last_text and path in CONFIGURATIONS.values() and not parse_fields(path, file.text):
+                texts[path] = file.last_text
+        return texts
 
     def unit(self, service: str, texts: Mapping[str, str]) -> Unit:
         """Return the unit of ``service`` with the host's drop-ins, and with ``texts`` in place of scaler's files."""

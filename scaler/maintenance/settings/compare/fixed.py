@@ -43,8 +43,8 @@ def _of_host(title: str, names: tuple[str, ...], reason: str, default: str = "")
 _POD_ADDRESSES = "Nodes and pods keep their addresses"
 _IDENTITY = "its certificates and the cluster know the host by it"
 _ETCD_DATA = "the member would start without its data"
-_ROUTES = "changed and unchanged nodes would lose the routes to each other's pods"
-_ALL_AT_ONCE = f"change all nodes at once, as in {assets.page('reference/cni.md')}"
+_ROUTES = "changed and unchanged nodes can lose the routes to each other's pods"
+_BY_PLAYBOOK = f"change it with the playbook, as in {assets.page('reference/cni.md')}"
 _CGROUPS = "existing pods stay in their cgroups"
 _CONTAINERS = "existing images and containers would be lost"
 _TOKENS = "the tokens of running pods would become invalid"
@@ -106,8 +106,8 @@ _FIXED = {
         ),
     ),
     "pod-routes": (
-        _Fixed("cni_routing", ("--routing",), _ROUTES, "static", hint=_ALL_AT_ONCE),
-        _Fixed("cni_as_number", ("--as-number",), _ROUTES, hint=_ALL_AT_ONCE),
+        _Fixed("cni_routing", ("--routing",), _ROUTES, "static", hint=_BY_PLAYBOOK),
+        _Fixed("cni_as_number", ("--as-number",), _ROUTES, hint=_BY_PLAYBOOK),
     ),
 }
 

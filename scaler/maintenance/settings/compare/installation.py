@@ -10,7 +10,7 @@ from scaler.drivers.lb.on_hosts import KEEPALIVED_CONFIGURATION
 from scaler.errors import IntegrityError
 from scaler.install.binaries import worker_binaries
 from scaler.maintenance.settings.compare.facts import unit_path
-from scaler.maintenance.settings.compare.fixed import RESTORE, SettingsRefusal
+from scaler.maintenance.settings.compare.fixed import SettingsRefusal
 from scaler.model import edited_files
 from scaler.model.component_versions import VARIABLES
 from scaler.model.upgrade import RUNTIME, project_of
@@ -32,6 +32,7 @@ _SERVICE_FILES = {
     "worker": {unit_path("pod-routes"): _CNI, unit_path("containerd"): _RUNTIME, unit_path("kube-proxy"): _PROXY},
     "loadbalancer": {haproxy.DRIVER.configuration: _KIND, nginx.DRIVER.configuration: _KIND},
 }
+_FIXED_VRRP = {"virtual_router_id": "vrrp_router_id", "unicast_src_ip": "the host's address"}
 _NETWORKS = re.compile("calico|cilium|flannel")
 _PORT = re.compile(r"(?m)^\s*(?:bind|listen)\s+\S*:([0-9]+)")
 
@@ -138,8 +139,12 @@ def other_listeners(files: HostFiles) -> Iterator[SettingsRefusal]:
             yield SettingsRefusal(message, needs_new_host=True)
         else:
             yield moved_endpoint(settings, f"the load balancer listens on port {old_ports[0]}")
-    if "loadbalancer" not in files.bundles:
-        return
+    if "loadbalancer" in files.bundles:
+        yield from _other_vrrp(files)
+
+
+def _other_vrrp(files: HostFiles) -> Iterator[SettingsRefusal]:
+    settings = files.cluster.settings
     keepalived = files.installed.texts().get(KEEPALIVED_CONFIGURATION, "")
     holds_endpoint = edited_files.with_priority_for(keepalived, settings.api_host, 0) is not None
     if settings.vip and not holds_endpoint:
@@ -147,6 +152,7 @@ def other_listeners(files: HostFiles) -> Iterator[SettingsRefusal]:
     elif holds_endpoint and not settings.vip:
         yield SettingsRefusal("vip cannot be removed while it is the API endpoint", f"set vip: {settings.api_host}")
     elif settings.vip:
-        router = edited_files.vrrp_setting(keepalived, "virtual_router_id")
-        if router != edited_files.vrrp_setting(files.new_texts[KEEPALIVED_CONFIGURATION], "virtual_router_id"):
-            yield SettingsRefusal(f"vrrp_router_id cannot change from {router}: two hosts would hold the VIP", RESTORE)
+        for keyword, title in _FIXED_VRRP.items():
+            before = edited_files.vrrp_setting(keepalived, keyword)
+            if before and before != edited_files.vrrp_setting(files.new_texts[KEEPALIVED_CONFIGURATION], keyword):
+                yield SettingsRefusal(f"{title} cannot change from {before}: two hosts would hold the VIP")

@@ -223,3 +223,12 @@ def test_an_interrupted_run_keeps_its_restart_and_its_drain(cluster: InstalledCl
     change = cluster.compare()["w1"].change
     assert change == planned["w1"].change.model_copy(update={"files": (), "unfinished": ("node",)})
     assert (change.drain_reason, change.stale_state_files) == (naming("CPU"), ("/var/lib/kubelet/cpu_manager_state",))
+
+
+def test_a_file_that_an_edit_has_broken_can_be_overwritten(cluster: InstalledCluster) -> None:
+    cluster.edit("w1", KUBELET, "maxPods: 110", "maxPods: [")
+    cluster.variables["overwrite_files"] = [KUBELET]
+    planned = cluster.compare()
+    assert planned["w1"].change.restarts == {"node": ("kubelet.service",)}
+    cluster.apply(planned)
+    cluster.must_be_equal()

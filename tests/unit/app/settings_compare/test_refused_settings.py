@@ -112,3 +112,15 @@ def test_other_settings_of_coredns_are_named() -> None:
     assert list(objects.dns_warnings(kube, installed)) == []
     changed = examples.settings(coredns_image="coredns:1.12.0", coredns_forward="192.0.2.53")
     assert list(objects.dns_warnings(kube, changed)) == [naming("coredns:1.12.0"), naming("coredns_forward")]
+
+
+@pytest.mark.parametrize(
+    ("name", "path", "address"),
+    [
+        ("w1", "/etc/systemd/system/kubelet.service", "192.0.2.21"),
+        ("lb1", "/etc/keepalived/keepalived.conf", "192.0.2.9"),
+    ],
+)
+def test_another_address_is_refused(cluster: InstalledCluster, name: str, path: str, address: str) -> None:
+    cluster.write(name, path, cluster.text(name, path).replace(address, "192.0.2.77"))
+    assert cluster.refusal() == naming(name, "192.0.2.77")
