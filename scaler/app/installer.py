@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
-from scaler.drivers.installer.base import HostChange
+from scaler.drivers.installer.base import RoleChange
 from scaler.drivers.installer.compare import differences
 from scaler.drivers.installer.update import Update, manual_edit_message, usual_lines
 from scaler.engine import history
@@ -33,7 +33,7 @@ def read_tool_inventory(cluster: Cluster, installer: ClusterTool, path: Path) ->
 
 
 class _Edit(NamedTuple):
-    changes: Sequence[HostChange]
+    changes: Sequence[RoleChange]
     file: inventory.Inventory
     lines: tuple[InventoryLine, ...]
     content: str
@@ -102,7 +102,7 @@ class Tracker:
             return self._shared_update(path, changes)
         return self._write(path, changes)
 
-    def _write(self, path: Path, changes: Sequence[HostChange]) -> Update | None:
+    def _write(self, path: Path, changes: Sequence[RoleChange]) -> Update | None:
         """Write ``changes`` into the installer's inventory; if that fails, return the lines to change by hand."""
         # The installer's usual lines are reported if the file cannot even be read.
         lines = tuple(usual_lines(self._installer, changes))
@@ -124,7 +124,7 @@ class Tracker:
         notes = (*self._other_differences(edit.file, changes), *update.notes)
         return update.model_copy(update={"backup": str(backup or ""), "notes": notes})
 
-    def _prepare_edit(self, path: Path, changes: Sequence[HostChange]) -> _Edit:
+    def _prepare_edit(self, path: Path, changes: Sequence[RoleChange]) -> _Edit:
         """Compute the edit of ``path`` for ``changes``; the last edit is reused if neither has changed since."""
         if self._last_edit and self._last_edit.changes == changes and self._last_edit.file.is_current():
             return self._last_edit
@@ -133,7 +133,7 @@ class Tracker:
         self._last_edit = _Edit(changes, file, lines, content)
         return self._last_edit
 
-    def _other_differences(self, file: inventory.Inventory, changes: Sequence[HostChange]) -> Iterator[str]:
+    def _other_differences(self, file: inventory.Inventory, changes: Sequence[RoleChange]) -> Iterator[str]:
         """Yield a warning if ``file`` was out of date before this change."""
         changed_hosts = [change.host for change in changes]
         changed_names = {host.name for host in changed_hosts}
@@ -147,14 +147,14 @@ class Tracker:
                 "compare it with the cluster: scaler status"
             )
 
-    def _manual_update(self, state: State, reason: str, changes: Sequence[HostChange]) -> Update:
+    def _manual_update(self, state: State, reason: str, changes: Sequence[RoleChange]) -> Update:
         """Return the lines that the operator has to change, since scaler has no path of the installer's inventory."""
         if not self._installer.groups:
             return self._update(state, "it has no inventory to change", changes)
         lines = tuple(usual_lines(self._installer, changes))
         return self._update(state, f"{reason}. {manual_edit_message(self._installer, None)}", changes, lines)
 
-    def _shared_update(self, path: Path, changes: Sequence[HostChange]) -> Update:
+    def _shared_update(self, path: Path, changes: Sequence[RoleChange]) -> Update:
         """Return the update for an inventory that scaler shares with the installer, and that the run has written."""
         stale = [change.host.name for change in changes if not self._is_in_inventory(change)]
         if stale:
@@ -172,7 +172,7 @@ class Tracker:
             return self._update("pending", manual_edit_message(self._installer, path), changes, lines)
         return self._update("done", f"{path} is scaler's inventory too, and has the change", changes)
 
-    def _is_in_inventory(self, change: HostChange) -> bool:
+    def _is_in_inventory(self, change: RoleChange) -> bool:
         """Return whether scaler's inventory has ``change``: this run wrote it, or it was there before the run."""
         completed_steps = self._completed.get(change.host.name, ())
         if any(has_tag(step, "adds-to-inventory", "removes-from-inventory") for step in completed_steps):
@@ -182,7 +182,7 @@ class Tracker:
         return is_listed if change.joins else not is_listed
 
     def _update(
-        self, state: State, message: str, changes: Sequence[HostChange], lines: Sequence[InventoryLine] = ()
+        self, state: State, message: str, changes: Sequence[RoleChange], lines: Sequence[InventoryLine] = ()
     ) -> Update:
         """Build the report about the installer's inventory, with the installer's own notes on ``changes``."""
         return Update(
@@ -194,7 +194,7 @@ class Tracker:
             notes=tuple(self._installer.notes(changes, self._path)),
         )
 
-    def _changes(self, steps: Mapping[str, Collection[str]]) -> list[HostChange]:
+    def _changes(self, steps: Mapping[str, Collection[str]]) -> list[RoleChange]:
         """Return the changes of the earlier runs, and those of this one once its hosts have completed ``steps``."""
         existing_members = {host.name for host in getattr(self._cluster, self._plan.adds_to, ())}
         changes = dict(self._earlier)
@@ -207,7 +207,7 @@ class Tracker:
             changes[name] = change._replace(new_kubelet=change.new_kubelet or got_kubelet_earlier)
         return list(changes.values())
 
-    def _earlier_changes(self) -> dict[str, HostChange]:
+    def _earlier_changes(self) -> dict[str, RoleChange]:
         """Return the changes of earlier runs that concern this command, and that the installer's inventory may lack."""
         plan = self._plan
         if not (plan.resumes or plan.rolls_back or plan.present):
@@ -220,7 +220,7 @@ class Tracker:
                     latest_by_host[change.host.name] = (run, change)
         return {name: change for name, (run, change) in latest_by_host.items() if self._takes_over(run, change)}
 
-    def _takes_over(self, run: history.Run, change: HostChange) -> bool:
+    def _takes_over(self, run: history.Run, change: RoleChange) -> bool:
         """Return whether this command has to write or report the ``change`` of an earlier ``run``."""
         plan = self._plan
         if run.name in {plan.resumes, plan.rolls_back}:
@@ -245,7 +245,7 @@ class Tracker:
                 hosts.append(host)
         return plan.model_copy(update={"hosts": tuple(hosts)})
 
-    def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[HostChange]:
+    def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[RoleChange]:
         """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""
         # A load balancer that scaler adds is unknown to the installer; one that leaves keeps its other roles.
         if "loadbalancers" in {plan.adds_to, plan.removes_from}:
@@ -284,7 +284,7 @@ class Tracker:
                 roles.append("loadbalancers")
         return roles
 
-    def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> HostChange:
+    def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> RoleChange:
         """Describe for the installer's inventory that ``host`` gains or loses ``roles`` in ``plan``."""
         joins = not plan.removes(host)
         member_name = ""
@@ -295,7 +295,7 @@ class Tracker:
         user = ""
         if masters and host.connection.user != masters[0].connection.user:
             user = host.connection.user
-        return HostChange(
+        return RoleChange(
             host=host,
             joins=joins,
             roles=roles,

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
+    from scaler.model.proxy import ExistingProxy
     from scaler.model.state import ClusterState
     from scaler.model.worker_model import WorkerModel
     from scaler.plan.plan import Plan
@@ -102,7 +103,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
             ca_digest=ca_digest,
             becomes=becomes,
             network=network_snapshot.network,
-            existing=network_snapshot.proxy,
+            existing=_proxy_at_join(session, network_snapshot.proxy),
             model=model,
             glibc=_required_glibc(session, host, becomes, model),
             site_routes=routes_of_running_nodes,
@@ -112,6 +113,15 @@ def inspect(  # noqa: PLR0913 - all but three are named
         findings += _check_and_record(session, new_host, probe_host, is_fenced=host.address in fenced_addresses)
         findings += sample_warnings
     return findings
+
+
+def _proxy_at_join(session: Session, proxy: ExistingProxy) -> ExistingProxy:
+    """Return ``proxy`` with the inventory's mode and scheduler, if an earlier round gives them to the running nodes."""
+    if not session.earlier_rounds.reconfigures("kube-proxy"):
+        return proxy
+    settings = session.cluster.settings
+    mode = settings.kube_proxy_mode or proxy.mode
+    return proxy.model_copy(update={"mode": mode, "scheduler": settings.kube_proxy_ipvs_scheduler or proxy.scheduler})
 
 
 @contextmanager

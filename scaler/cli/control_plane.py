@@ -283,6 +283,7 @@ def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> 
     """Create a cluster's first master from an inventory.
 
     Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
+    Afterwards, scaler apply adds the other masters, members and workers that the inventory lists.
     """
     with changing("init", flags) as command:
         from scaler.app import init as use_case
@@ -302,6 +303,10 @@ def init(flags: Annotated[ChangeFlags, Without("allow_untested", "commit")]) -> 
 
 
 def _next_steps(known: Cluster) -> list[str]:
+    from scaler.app.init import later_hosts
+
+    if later_hosts(known):
+        return ["scaler status", "scaler apply"]
     workers = " ".join(host.name for host in known.workers) or "HOST"
     return ["scaler status", f"scaler add-node {workers}"]
 

@@ -162,6 +162,8 @@ def _resume_run(
     new_run = command.change.resume(session, plan)
     if plan.empty:
         report.say(f"nothing of run {old_run.name} is missing")
+    if isinstance(session, Session) and session.cluster.listed:
+        report.warn("only this round is resumed; for the others, with --prune if hosts are to leave: scaler apply")
     _report_resumed(report, plan, new_run)
 
 

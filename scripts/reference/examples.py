@@ -12,12 +12,14 @@ from scaler.maintenance.defrag import recipe as defrag
 from scaler.maintenance.endpoint import recipe as set_endpoint
 from scaler.maintenance.reboot import recipe as reboot
 from scaler.maintenance.restore import recipe as restore
+from scaler.maintenance.settings import recipe as new_settings
 from scaler.maintenance.upgrade import recipe as upgrade
 from scaler.model.certificates import DueCertificate, Renewal
 from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Cluster, Host
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
+from scaler.model.settings_change import HostChange, SettingsChange
 from scaler.model.upgrade import COMPONENTS, NODE, DnsUpgrade, HostUpgrade, Upgrade
 from scaler.plan.drain.forecast import Forecast
 from scaler.plan.endpoint_change import EndpointChange
@@ -77,6 +79,7 @@ def host_plans() -> dict[str, Plan]:
         "remove-loadbalancer m2": load_balancers.removal(with_vip, _hosts("m2"), dead=False, sets_peers=True),
         "reboot w1 m2 --run COMMAND": _reboot(large, "w1 m2"),
         "upgrade --to VERSION --with etcd=VERSION": _upgrade(cluster()),
+        "apply, the round for settings": _apply_settings(small),
         "restore --dead-hosts m2,m3": _restore(large, "survivor", "m1"),
         "restore --snapshot FILE --dead-hosts m1,m2,m3": _restore(with_vip, "snapshot", "m4"),
         "defrag": defrag.plan(large, databases, full=False),
@@ -115,6 +118,14 @@ def _upgrade(before: Cluster) -> Plan:
     nodes = (spec for name in hosts for spec in upgrade.node_steps(before, change, [name], states))
     steps = (*upgrade.control_plane_steps(before, change, snapshot=True), *upgrade.dns_steps(change, ["m1"]), *nodes)
     return Plan(change=upgrade.CHANGE, cluster="prod", hosts=_hosts("m1 w1"), steps=steps, adds_to="", upgrade=change)
+
+
+def _apply_settings(before: Cluster) -> Plan:
+    master = HostChange(restarts=dict.fromkeys(new_settings.CONTROL_PLANE_STEPS, ()))
+    change = SettingsChange(hosts={"m1": master, "w1": HostChange(restarts={"node": ()})})
+    work = new_settings.NodeWork(drained={"w1"}, configured={"w1"}, labelled={"w1"}, uncordoned={"w1"})
+    steps = new_settings.steps(before, ["m1", "w1"], change, [["w1"]], work)
+    return Plan(change="apply", cluster="prod", hosts=_hosts("m1 w1"), steps=steps, adds_to="", settings_change=change)
 
 
 def _remove_nodes(names: str) -> Plan:

@@ -56,7 +56,7 @@ class RunningCluster(NamedTuple):
     """The ``cluster`` with the hosts that run in each group, and the ``listed`` one of the inventory.
 
     By name, ``unverified`` has the reason why the role of a host could not be read, and ``unknown`` describes the Nodes
-    and etcd members that the inventory does not have.
+    and etcd members that the inventory does not have. The backends of ``stale_balancers`` are not the masters.
     """
 
     cluster: Cluster
@@ -65,6 +65,7 @@ class RunningCluster(NamedTuple):
     open_changes: dict[str, OpenChange]
     unverified: dict[str, str]
     unknown: dict[str, str]
+    stale_balancers: list[str]
 
 
 def inspect(session: Session) -> RunningCluster:
@@ -139,6 +140,10 @@ class _RoleFinder:
         self._unverified: dict[str, str] = {}
         self._unknown = {node.name: "a Node" for node in self._state.nodes if node.name not in self._hosts}
         self._open_changes: dict[str, OpenChange] = {}
+        # The configuration of each listed load balancer that scaler installed and that runs.
+        self._balancer_files: dict[str, str] = {}
+        self._runs = history.runs(self._listed.name)
+        self._open_runs = history.open_runs_by_host(self._runs)
 
     def inspect(self) -> RunningCluster:
         nodes = [node for node in self._state.nodes if node.name in self._hosts]
@@ -161,7 +166,15 @@ class _RoleFinder:
                 hint="list them under 'masters', or under 'standby' to remove them; nothing was changed",
             )
         cluster = with_groups(self._listed, names)
-        return RunningCluster(cluster, self._listed, self._state, self._open_changes, self._unverified, self._unknown)
+        return RunningCluster(
+            cluster,
+            self._listed,
+            self._state,
+            self._open_changes,
+            self._unverified,
+            self._unknown,
+            self._find_stale(cluster),
+        )
 
     def _read_api_servers(self) -> set[str]:
         """Return the hosts behind the Service kubernetes; if it names none, the listed masters that answer."""
@@ -239,26 +252,33 @@ class _RoleFinder:
         if settings.balancer_on_each_node or settings.loadbalancer == "external":
             return names_of(listed.loadbalancers)
 
-        def read(name: str) -> BalancerFacts:
-            return balancer_host.inspect(self._session.ssh, self._hosts[name], settings)
-
+        program = lb.own_program(settings)
         balancers = set()
         peers: set[str] = set()
-        for name, result in run_each([host.name for host in listed.loadbalancers], read).items():
+        for name, result in run_each([host.name for host in listed.loadbalancers], self._read_balancer).items():
             if isinstance(result, ScalerError):
                 self._unverified[name] = result.with_hint
                 balancers.add(name)
             elif self._has_balancer(result):
                 peers.update(edited_files.peers(result.files.get("keepalived", "")))
                 balancers.add(name)
-        peers -= self._fenced.keys()
+                if result.installed and program in result.running:
+                    self._balancer_files[name] = result.files[program]
+        return balancers | self._find_unlisted_balancers(peers - self._fenced.keys())
 
+    def _read_balancer(self, name: str) -> BalancerFacts:
+        return balancer_host.inspect(self._session.ssh, self._hosts[name], self._listed.settings)
+
+    def _find_unlisted_balancers(self, peers: set[str]) -> set[str]:
+        """Return the masters and hosts on standby that serve the endpoint, or are off and ``peers`` of Keepalived."""
+        listed = self._listed
+        balancers: set[str] = set()
         # A host of a pool is meant to be a worker, so it is contacted only if Keepalived names it.
         spares = [host for host in listed.standby if not host.pool or host.address in peers]
         others = sorted(names_of((*listed.masters, *spares)) - names_of(listed.loadbalancers))
-        if not others or not (listed.loadbalancers or settings.vip):
+        if not others or not (listed.loadbalancers or listed.settings.vip):
             return balancers
-        for name, result in run_each(others, read, seconds=_PROBE_SECONDS).items():
+        for name, result in run_each(others, self._read_balancer, seconds=_PROBE_SECONDS).items():
             host = self._hosts[name]
             if isinstance(result, ScalerError):
                 serves = is_silent(result) and host.address in peers
@@ -267,6 +287,22 @@ class _RoleFinder:
             if serves:
                 balancers.add(name)
         return balancers
+
+    def _find_stale(self, cluster: Cluster) -> list[str]:
+        """Return the load balancers that have missed a change of the masters, unless a run is still changing these."""
+        changing_groups = {change.group for change in self._open_changes.values()}
+        if changing_groups - {"workers"} or self._open_runs.keys() & cluster.control_plane.keys():
+            return []
+        address_by_alias: dict[str, str] = {}
+        for host in self._hosts.values():
+            address_by_alias |= dict.fromkeys(host.aliases, host.address)
+        masters = {master.address for master in cluster.masters}
+        stale = []
+        for name, text in self._balancer_files.items():
+            backends = set(backend_lines.backends(text, address_by_alias, edited_files.SECTION))
+            if backends.intersection(address_by_alias) != masters:
+                stale.append(name)
+        return stale
 
     def _has_balancer(self, facts: BalancerFacts) -> bool:
         """Return whether a listed host has a load balancer, which may be stopped or another installer's."""
@@ -287,9 +323,8 @@ class _RoleFinder:
 
     def _follow_open_runs(self, names: dict[str, set[str]], *, has_stacked_etcd: bool) -> None:
         """Give each host of an unfinished addition or removal the groups that it had before that run."""
-        all_runs = history.runs(self._listed.name)
-        known_runs = history.History(all_runs)
-        for name, open_runs in history.open_runs_by_host(all_runs).items():
+        known_runs = history.History(self._runs)
+        for name, open_runs in self._open_runs.items():
             run = open_runs[-1]
             plan = run.plan
             if name not in self._hosts or not isinstance(plan, Plan) or plan.kind.effect != "membership":

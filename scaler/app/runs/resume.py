@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from scaler.engine.history import Run
     from scaler.model.inventory import Cluster, Host
 
-_OTHER_ROUNDS = "this finishes one round; for the others, with --prune if hosts are to leave, then run: scaler apply"
-
 
 def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
     """Return the run called ``name``, or without a name the unfinished one; refuse a run that needs no resume."""
@@ -91,8 +89,6 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
         last = [(spec.step, name) for spec in intended.steps if spec.has("leaves-no-trace") for name in spec.hosts]
         foreign = {name for step, name in last if step not in intended.declared_steps(name)}
         hosts = [host for host in hosts if host.name not in foreign and not copies.why_unknown(session.cluster, host)]
-    if intended.applies_inventory:
-        missing = missing.model_copy(update={"warnings": (*missing.warnings, _OTHER_ROUNDS)})
     return _with_last_steps(missing, intended, run, hosts).model_copy(update={"resumes": run.name})
 
 

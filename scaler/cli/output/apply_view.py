@@ -8,6 +8,7 @@ from scaler.app.change_view import format_count
 from scaler.app.inventory.running import names_by_group
 from scaler.cli.output import outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
+from scaler.engine import history
 from scaler.errors import AbortedError, DiffersError, PartialError, ScalerError
 from scaler.model.summaries import as_lines, by_host, shown
 
@@ -97,13 +98,20 @@ def _error(result: ApplyResult) -> ScalerError | None:
         error = outcome.error(outcomes[-1], {})
     left_out = as_lines(["left out:", _host_lines(result.skipped)]) if result.skipped else ""
     if error is None:
-        return PartialError(left_out, hint="fix the cause, then run the same command again") if left_out else None
+        return PartialError(left_out, hint=_next_step(result)) if left_out else None
     error.message = as_lines([error.message, left_out])
     if isinstance(error, AbortedError) or not any(run.succeeded for run in outcomes):
         return error
     if result.error:
         return PartialError(as_lines(["the earlier rounds are done; in the next one:", error.message]), hint=error.hint)
     return PartialError(error.message, hint=error.hint)
+
+
+def _next_step(result: ApplyResult) -> str:
+    """Return the hint for hosts that were left out, with the way out of each unfinished run that holds one."""
+    other_runs = [run for run in history.summaries(result.plan.cluster) if run.change != result.plan.change]
+    hints = [f"run {run.run} is unfinished: {run.next}" for run in other_runs if result.skipped.keys() & run.hosts]
+    return "; ".join(["fix the cause, then run the same command again", *hints])
 
 
 def report_differences(report: Report, cluster: str, reasons: Mapping[str, str]) -> None:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     Variables = Mapping[str, str | int]
 
 
-class HostChange(NamedTuple):
+class RoleChange(NamedTuple):
     """A host that joins or leaves ``roles``, which are groups of scaler's inventory.
 
     ``member`` is the name of its etcd member. ``user`` is its user for SSH, if the other hosts have another one.
@@ -58,7 +58,7 @@ class ClusterTool:
     endpoint_advice = ""
     upgrade_command = ""
 
-    def entry(self, change: HostChange) -> tuple[str, Variables]:
+    def entry(self, change: RoleChange) -> tuple[str, Variables]:
         """Return the name and the variables of a host in the inventory."""
         port = change.host.connection.port
         login: dict[str, str | int] = {} if port == SSH_PORT else {"ansible_port": port}
@@ -72,12 +72,12 @@ class ClusterTool:
         """Return the name of the Node for the value of ``name_variable``."""
         return written.lower()
 
-    def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
         """Yield what else the operator has to know after ``changes``; ``path`` is the inventory, if it is known."""
         raise NotImplementedError
 
 
-def changed_hosts(changes: Iterable[HostChange], *roles: str, joins: bool) -> list[Host]:
+def changed_hosts(changes: Iterable[RoleChange], *roles: str, joins: bool) -> list[Host]:
     """Return the hosts that join, or else leave, one of ``roles``."""
     return [each.host for each in changes if each.joins is joins and set(roles) & set(each.roles)]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers.installer.base import HostChange
+from scaler.drivers.installer.base import RoleChange
 from scaler.drivers.installer.inventory import ROLES
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def differences(
         yield from (file.line(role, name) for name in file.hosts(role) if name not in names)
         for host in members[role]:
             if file.find(host) not in listed[role]:
-                yield file.missing(role, HostChange(host, joins=True, roles=(role,)))
+                yield file.missing(role, RoleChange(host, joins=True, roles=(role,)))
 
 
 def summary(lines: Sequence[InventoryLine]) -> str:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
     from pathlib import Path
 
-    from scaler.drivers.installer.base import ClusterTool, HostChange, Variables
+    from scaler.drivers.installer.base import ClusterTool, RoleChange, Variables
     from scaler.gateways.inventory.writing import File
     from scaler.model.inventory import Host
 
@@ -129,12 +129,12 @@ class Inventory:
         """Return the line to delete for the host ``name`` with ``role``."""
         return self._line(self._group(role), name, self._variables[name], joins=False)
 
-    def missing(self, role: str, change: HostChange) -> InventoryLine:
+    def missing(self, role: str, change: RoleChange) -> InventoryLine:
         """Return the line to add for a host that lacks ``role``."""
         name, variables = self._entry(change)
         return self._line(self._group(role), name, variables, joins=True)
 
-    def edit(self, changes: Sequence[HostChange]) -> tuple[tuple[InventoryLine, ...], str]:
+    def edit(self, changes: Sequence[RoleChange]) -> tuple[tuple[InventoryLine, ...], str]:
         """Return the lines that ``changes`` need, and the text with them; raises InputError if that is not safe."""
         old, new = self._document.file(), self._document.file()
         try:
@@ -150,7 +150,7 @@ class Inventory:
         """Return whether the file still has the content that was read."""
         return self.path.read_bytes().decode(errors="surrogateescape") == self._document.content
 
-    def corrections(self, changes: Sequence[HostChange]) -> Iterator[InventoryLine]:
+    def corrections(self, changes: Sequence[RoleChange]) -> Iterator[InventoryLine]:
         """Yield the lines that ``changes`` still need, also for a host with a name that the installer cannot use."""
         for change in changes:
             name, (usual, variables) = self.find(change.host), self.installer.entry(change)
@@ -180,7 +180,7 @@ class Inventory:
         replace(path, content.encode(errors="surrogateescape"))
         return backup
 
-    def _add(self, file: File, change: HostChange) -> Iterator[InventoryLine]:
+    def _add(self, file: File, change: RoleChange) -> Iterator[InventoryLine]:
         """Add a host at the end of its groups; its first line has the variables."""
         self._must_not_conflict(change)
         name, variables = self._entry(change)
@@ -205,7 +205,7 @@ class Inventory:
         if extra := self._roles(file, name) - had - {*change.roles, "workers"}:
             raise InputError(f"{self.path}: {name} would also be in [{self._group(min(extra))}], through a child group")
 
-    def _delete(self, file: File, change: HostChange) -> Iterator[InventoryLine]:
+    def _delete(self, file: File, change: RoleChange) -> Iterator[InventoryLine]:
         """Delete a host from its groups, and its definition if it is in no other group."""
         if not (name := self.find(change.host)):
             return
@@ -230,7 +230,7 @@ class Inventory:
                 hint="write the hosts of that range or group one by one",
             )
 
-    def _must_not_conflict(self, change: HostChange) -> None:
+    def _must_not_conflict(self, change: RoleChange) -> None:
         """Refuse a host whose name the file has for another address, or whose address for another name."""
         host, name = change.host, self.find(change.host)
         namesake = self._by_node.get(host.name, name)
@@ -243,7 +243,7 @@ class Inventory:
             hint="correct or delete that line",
         )
 
-    def _entry(self, change: HostChange) -> tuple[str, Variables]:
+    def _entry(self, change: RoleChange) -> tuple[str, Variables]:
         """Return the name of a host that joins, and the variables that the file lacks for it."""
         name, variables = self.installer.entry(change)
         if known := self.find(change.host):

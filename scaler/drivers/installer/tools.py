@@ -16,7 +16,7 @@ from scaler.gateways.kube import kubeconfig
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.drivers.installer.base import HostChange, Variables
+    from scaler.drivers.installer.base import RoleChange, Variables
     from scaler.model.inventory import Host
 
 
@@ -49,7 +49,7 @@ class Kubeasz(ClusterTool):
         "do not run its step ex-lb on load balancers that scaler has set up"
     )
 
-    def entry(self, change: HostChange) -> tuple[str, Variables]:
+    def entry(self, change: RoleChange) -> tuple[str, Variables]:
         """Return the address of the host, with the name of its Node."""
         host, (_, login) = change.host, super().entry(change)
         named = {} if change.roles == ("etcd",) else {self.name_variable: host.name}
@@ -66,7 +66,7 @@ class Kubeasz(ClusterTool):
         """Return the name as kubeasz registers it."""
         return written.replace("_", "-").lower()
 
-    def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
         """Yield how to repair its kubeconfig, and that it turns certificate renewal off."""
         if left := changed_hosts(changes, "masters", joins=False):
             yield from _kubeconfig_notes(left, path)
@@ -125,13 +125,13 @@ class Kubespray(ClusterTool):
         "apiserver_loadbalancer_domain_name: {host}"
     )
 
-    def entry(self, change: HostChange) -> tuple[str, Variables]:
+    def entry(self, change: RoleChange) -> tuple[str, Variables]:
         """Return the name of the host, with its addresses and the name of its etcd member."""
         host, (name, login) = change.host, super().entry(change)
         addresses = {"ansible_host": host.connection.address, "ip6" if ":" in host.address else "ip": host.address}
         return name, {**addresses, **({"etcd_member_name": change.member} if change.member else {}), **login}
 
-    def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
         """Yield how the lines look in other inventories, and what depends on the order of hosts."""
         if path is None:
             yield "older inventories have the groups kube-master and kube-node"
@@ -171,7 +171,7 @@ class Kubeadm(ClusterTool):
         "name to apiServer.certSANs: scaler kubectl -- -n kube-system edit configmap kubeadm-config"
     )
 
-    def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[RoleChange], path: Path | None) -> Iterator[str]:
         """Yield which commands of kubeadm the hosts need later."""
         del path
         if joined := changed_hosts(changes, "masters", "workers", joins=True):

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from pathlib import Path
 
-    from scaler.drivers.installer.base import ClusterTool, HostChange
+    from scaler.drivers.installer.base import ClusterTool, RoleChange
 
 # planned: the cluster has not changed yet. pending: the operator has to make the changes. done: the file has them.
 State = Literal["planned", "pending", "done"]
@@ -47,7 +47,7 @@ class Update(Value):
         return "\n  ".join([self.message, *(each.text(done=self.state == "done") for each in self.lines), *self.notes])
 
 
-def usual_lines(installer: ClusterTool, changes: Iterable[HostChange]) -> Iterator[InventoryLine]:
+def usual_lines(installer: ClusterTool, changes: Iterable[RoleChange]) -> Iterator[InventoryLine]:
     """Yield the lines for an inventory that scaler cannot read, as they are in the installer's examples."""
     for change in changes:
         name, variables = installer.entry(change)

@@ -15,7 +15,7 @@ from scaler.steps.base import hosts_except
 if TYPE_CHECKING:
     from scaler.app.change import ChangeReport
     from scaler.app.session import Session
-    from scaler.maintenance.settings.compare.hosts import Comparison
+    from scaler.maintenance.settings.compare.hosts import HostComparison
 
 
 def compare(session: Session, report: ChangeReport) -> dict[str, str]:
@@ -42,7 +42,7 @@ def compare(session: Session, report: ChangeReport) -> dict[str, str]:
     return dict(sorted(reasons.items()))
 
 
-def _describe(name: str, result: Comparison | ScalerError) -> str:
+def _describe(name: str, result: HostComparison | ScalerError) -> str:
     """Return how the files of the host ``name`` differ from the inventory; empty if they do not."""
     if isinstance(result, ScalerError):
         return "not compared: " + result.with_hint.removeprefix(f"{name}: ")

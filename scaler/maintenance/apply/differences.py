@@ -52,19 +52,23 @@ class HostDifferences:
         self._block_changed_addresses()
 
     def rounds(self, *, prune: bool) -> list[RoundRequest]:
-        """Return the rounds in their order: interrupted ones, settings, additions, and with ``prune`` removals."""
-        requests = [RoundRequest("repair", "masters", self._in_order(self._masters_without_node()))]
-        requests += [RoundRequest("add", group, self._in_order(self.missing[group])) for group in ACTIVE_GROUPS]
+        """Return the rounds in their order: interrupted ones, repairs, settings, additions, removals if ``prune``."""
+        to_repair = self._in_order(self._masters_without_node())
+        if self.running.stale_balancers and not to_repair:
+            # The repair of any master corrects the backends of all load balancers.
+            to_repair = self._in_order(self._actual["masters"])[:1]
+        repair = RoundRequest("repair", "masters", to_repair)
+        requests = [RoundRequest("add", group, self._in_order(self.missing[group])) for group in ACTIVE_GROUPS]
         if prune:
-            for group in reversed(ACTIVE_GROUPS):
-                requests.append(RoundRequest("remove", group, self._in_order(self.surplus[group])))
+            groups = reversed(ACTIVE_GROUPS)
+            requests += [RoundRequest("remove", group, self._in_order(self.surplus[group])) for group in groups]
         first = []
         later = []
         for request in requests:
             begun = tuple(name for name in request.names if self._is_begun(name, request))
             first.append(request._replace(names=begun, was_interrupted=True))
             later.append(request._replace(names=tuple(name for name in request.names if name not in begun)))
-        return [request for request in (*first, SETTINGS, *later) if request.names or request is SETTINGS]
+        return [request for request in (*first, repair, SETTINGS, *later) if request.names or request is SETTINGS]
 
     def without_settings(self) -> tuple[str, ...]:
         """Return the hosts that get no settings, because they leave, change their role, or belong to another run."""
@@ -76,6 +80,7 @@ class HostDifferences:
     def describe(self) -> dict[str, str]:
         """Return how each host differs from the inventory, apart from its settings."""
         reasons = dict.fromkeys(self._masters_without_node(), "its Node is missing or has not finished joining")
+        reasons |= dict.fromkeys(self.running.stale_balancers, "its backends are not the masters")
         for group in ACTIVE_GROUPS:
             reasons |= dict.fromkeys(self.missing[group], f"it is not {ROLES[group]} yet")
             reasons |= dict.fromkeys(self.surplus[group], f"it is still {ROLES[group]}")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import new_hosts
 from scaler.app.control_plane import add as add_control_plane
 from scaler.app.control_plane import remove as remove_control_plane
+from scaler.app.inventory.running import names_by_group
 from scaler.app.leaving_hosts import is_silent
 from scaler.app.load_balancers import add as add_balancers
 from scaler.app.load_balancers import remove as remove_balancers
@@ -21,6 +22,7 @@ from scaler.gateways.ssh import on_each
 from scaler.maintenance.apply.differences import SETTINGS, lost_host_command
 from scaler.maintenance.settings import planning as settings
 from scaler.model.summaries import host_list
+from scaler.plan.catalog.changes import REMOVE_COMMANDS
 from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.plan.plan import CombinedPlan
 
@@ -77,7 +79,8 @@ class RoundPlanner:
         self._differences.must_keep_pool_limits(requests)
         for request in requests:
             if request.action == "remove" and not request.was_interrupted and (missing := self._left_out_additions()):
-                self.skipped |= dict.fromkeys(request.names, f"it is removed only after {missing} has joined")
+                for name in request.names:
+                    self.skipped.setdefault(name, f"it is removed only after {missing} has joined")
                 continue
             self._add_round(request)
             if self.rounds and _mends_control_plane(self.rounds[-1].request):
@@ -148,7 +151,7 @@ class RoundPlanner:
             if not self._leave_out_down_hosts(request, refusal):
                 raise
             return
-        self.skipped |= plan.skipped
+        self.skipped = plan.skipped | self.skipped
         if plan.empty:
             self._warnings += plan.warnings
         else:
@@ -162,10 +165,7 @@ class RoundPlanner:
             hosts = [host for host in hosts if not host.power]
         down = self._find_down(hosts)
         for name, reason in down.items():
-            advice = "bring it back"
-            if request.action == "remove":
-                advice += f", or if it is permanently lost: {lost_host_command(request.group, name)}"
-            self.skipped[name] = f"{reason}; {advice}"
+            self.skipped[name] = f"{reason}; {self._advice_for(name)}"
         others = tuple(name for name in request.names if name not in down)
         if down and request.group in {"workers", "loadbalancers"}:
             if others:
@@ -175,8 +175,22 @@ class RoundPlanner:
             self.skipped |= dict.fromkeys(others, f"it is changed only together with {host_list(down)}")
         elif request.group != "workers":
             down = self._find_down((*self._cluster.masters, *self._cluster.etcd))
-            self.skipped |= dict.fromkeys(others or down, f"{refusal.message}; {refusal.hint}")
+            for name, reason in down.items():
+                self.skipped[name] = f"{reason}; {self._advice_for(name)}"
+                self.skipped |= dict.fromkeys(others, f"it is changed only after {host_list(down)} is back or removed")
+            if down and request is SETTINGS:
+                self._warnings.append(f"no settings are changed: {refusal.message}")
         return bool(down)
+
+    def _advice_for(self, name: str) -> str:
+        """Return what to do about a host that is down; only the operator knows whether it is lost."""
+        running = names_by_group(self._cluster)
+        group = next((group for group in REMOVE_COMMANDS if name in running[group]), "")
+        if not group:
+            return "start it, or move it to 'standby'"
+        is_on_standby = name in self._differences.surplus[group]
+        action = "run" if is_on_standby else "move it to 'standby' and run"
+        return f"bring it back, or if it is permanently lost, {action}: {lost_host_command(group, name)}"
 
     def _find_down(self, hosts: Iterable[Host]) -> dict[str, str]:
         """Return those of ``hosts`` that do not answer over SSH, with the reason."""

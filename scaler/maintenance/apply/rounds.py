@@ -135,7 +135,7 @@ class Applier:
             if settings_digests(self.session.cluster, plan) != digests:
                 raise GuardError("a file that new nodes get was changed after the plan", hint=_PLAN_AGAIN)
             current = confirmed if number == 1 else self._plan_again(planner, confirmed)
-            result.skipped |= current.plan.skipped
+            result.skipped = current.plan.skipped | result.skipped
             if not current.plan.empty:
                 outcome = self.change.run_round(current.session, current.plan, committer)
                 result.runs.append((current.plan, outcome))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers import installer
-from scaler.drivers.installer.base import HostChange
+from scaler.drivers.installer.base import RoleChange
 from scaler.gateways import inventory
 from scaler.steps.base import NoUndo, hosts_except
 
@@ -88,7 +88,7 @@ def move_hosts(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bo
         group,
         write=write,
         # The tool builds the inventory entry of a host that joins in the role of this group.
-        entry=lambda host: tool.entry(HostChange(host, joins=True, roles=(group,))),
+        entry=lambda host: tool.entry(RoleChange(host, joins=True, roles=(group,))),
     )
 
 

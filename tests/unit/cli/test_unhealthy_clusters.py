@@ -40,6 +40,7 @@ from tests.fakes.reboots import BOOT_SECONDS, KUBELET_SECONDS
 from tests.fakes.scheduler import CPUS, FakeScheduler
 from tests.fakes.upgrades import UpgradingCluster
 from tests.fakes.whole_cluster import WholeCluster
+from tests.unit.cli.applying import move
 from tests.unit.cli.commands import opened
 
 if TYPE_CHECKING:
@@ -60,6 +61,8 @@ replace-node w2 --dead               | lost w2            | +w4 -w2       | ok  
 replace-node --outdated              | outdated w2        | +w4 -w2       | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 scale --pool web --to 4              |                    | +w4           | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 scale --pool web --to 2              |                    | workers=2     | remove-node                        | ok            | ok       | ok          | --allow-pending | remove-node   | ok            | ok
+apply                                | listed w4          | +w4           | then boot                          | then boot     | then boot | ok          | ok              | then boot, then resume | then resume   | ok
+apply --prune                        | retired w2         | -w2           | then boot                          | then boot     | then boot | ok          | --allow-pending | then boot, then resume | then resume   | ok
 prefetch w4                          |                    | prefetched=w4 | ok                                 | ok            | ok       | ok          | ok              | ok            | ok            | ok
 reboot w1                            |                    | rebooted=w1   | boot                               | ok            | ok       | ok          | --allow-pending | then boot     | ok            | ok
 reboot w2                            |                    | rebooted=w2   | ok                                 | ok            | ok       | ok          | --allow-pending | ok            | ok            | ok
@@ -277,6 +280,10 @@ def give_reason(cluster: WholeCluster, given: str) -> None:
     match given.split()[-2:]:
         case ["lost", name]:
             cluster.power_off(name)
+        case ["listed", name]:
+            move(cluster, **{name: "workers"})
+        case ["retired", name]:
+            move(cluster, **{name: "standby"})
         case ["outdated", name]:
             cluster.kube.of("Node")[name]["status"]["nodeInfo"]["kubeletVersion"] = "v1.19.9"
         case ["hung" | "broken" as how, name]:

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler.drivers.installer import INSTALLERS
-from scaler.drivers.installer.base import HostChange
+from scaler.drivers.installer.base import RoleChange
 from scaler.drivers.installer.inventory import Inventory, read
 from scaler.errors import InputError
 from tests.fakes.context import host
@@ -24,26 +24,26 @@ if TYPE_CHECKING:
 WORKER, MASTER = ("workers",), ("masters", "etcd")
 
 
-def edit(path: Path, installer: str, *changes: HostChange) -> list[str]:
+def edit(path: Path, installer: str, *changes: RoleChange) -> list[str]:
     file = Inventory(INSTALLERS[installer], read(path))
     lines, content = file.edit(changes)
     file.write(content)
     return [line.text() for line in lines]
 
 
-def edited(directory: Path, installer: str, text: str, *changes: HostChange) -> str:
+def edited(directory: Path, installer: str, text: str, *changes: RoleChange) -> str:
     path = directory / "hosts"
     path.write_text(text)
     edit(path, installer, *changes)
     return path.read_text()
 
 
-def joins(name: str, number: int, roles: tuple[str, ...] = WORKER) -> HostChange:
-    return HostChange(host(name, number), joins=True, roles=roles, member=name if "etcd" in roles else "")
+def joins(name: str, number: int, roles: tuple[str, ...] = WORKER) -> RoleChange:
+    return RoleChange(host(name, number), joins=True, roles=roles, member=name if "etcd" in roles else "")
 
 
-def leaves(name: str, number: int, roles: tuple[str, ...] = WORKER, *, dead: bool = False) -> HostChange:
-    return HostChange(host(name, number), joins=False, roles=roles, dead=dead)
+def leaves(name: str, number: int, roles: tuple[str, ...] = WORKER, *, dead: bool = False) -> RoleChange:
+    return RoleChange(host(name, number), joins=False, roles=roles, dead=dead)
 
 
 def by_ansible(path: Path, plugin: str) -> InventoryData:
@@ -169,7 +169,7 @@ def test_a_name_of_digits_stays_text(tmp_path: Path) -> None:
         ("#!/bin/sh\n", joins("w1", 2)),
     ],
 )
-def test_a_change_that_is_not_safe_is_refused(tmp_path: Path, text: str, change: HostChange) -> None:
+def test_a_change_that_is_not_safe_is_refused(tmp_path: Path, text: str, change: RoleChange) -> None:
     with pytest.raises(InputError):
         edited(tmp_path, "kubespray", text, change)
     assert (tmp_path / "hosts").read_text() == text
