@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import pwd
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial, reduce
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
@@ -23,7 +23,7 @@ from scaler.errors import GuardError, InputError, LockedError, PlanChangedError,
 from scaler.gateways.clock import SystemClock, retry
 from scaler.model.clouds import CloudCluster
 from scaler.plan.digest import digest_of
-from scaler.plan.plan import AnyPlan, Plan
+from scaler.plan.plan import AnyPlan, CombinedPlan, Plan
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -92,6 +92,21 @@ class Proposal(NamedTuple):
     actions: object = None
     custom_printer: Callable[[], None] | None = None
     installer_update: Update | None = None
+
+
+@dataclass
+class CombinedResult:
+    """The ``runs`` of a combined ``plan``, the hosts that were ``skipped``, and the ``error`` before a further run."""
+
+    plan: CombinedPlan
+    runs: list[tuple[Plan, Outcome]] = field(default_factory=list)
+    skipped: dict[str, str] = field(default_factory=dict)
+    error: ScalerError | None = None
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether a round has failed, or could not begin."""
+        return self.error is not None or any(outcome.failed for _, outcome in self.runs)
 
 
 @dataclass

@@ -67,6 +67,8 @@ def test_the_output_imports_no_maintenance_command() -> None:
 
 def test_each_maintenance_command_has_its_planning_recipe_steps_and_view() -> None:
     commands = [path.parent for path in (ROOT / "maintenance").glob("*/__init__.py")]
+    # apply has no steps of its own: it runs the plans of settings/ and of the commands that add and remove hosts.
+    commands.remove(ROOT / "maintenance" / "apply")
     assert commands
     for folder in commands:
         assert {"planning", "recipe", "steps", "view"} <= {path.stem for path in folder.iterdir()}, folder.name

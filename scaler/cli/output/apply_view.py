@@ -15,8 +15,8 @@ from scaler.model.summaries import as_lines, by_host, shown
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from scaler.app.change import CombinedResult
     from scaler.cli.output.report import Report
-    from scaler.maintenance.apply.rounds import ApplyResult
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import CombinedPlan
 
@@ -54,7 +54,7 @@ def _changed_counts(before: Cluster, after: Cluster, arrow: str) -> Iterator[str
             yield f"{label} {len(old[group])} {arrow} {len(new[group])}"
 
 
-def report_result(report: Report, result: ApplyResult, cluster: Cluster, *, plan_only: bool) -> None:
+def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, plan_only: bool) -> None:
     """Report all runs as one result."""
     data = _result_data(result)
     expiries = [renewal_notice.earliest_expiry(cluster, run) for _, run in result.runs]
@@ -73,7 +73,7 @@ def report_result(report: Report, result: ApplyResult, cluster: Cluster, *, plan
     report.result(data, show, None if plan_only else _error(result))
 
 
-def _result_data(result: ApplyResult) -> dict[str, Any]:
+def _result_data(result: CombinedResult) -> dict[str, Any]:
     """Return the keys of a single change, with the hosts, warnings and measures of all runs."""
     data = outcome.data(result.plan, None, {}) | {"runs": [], "skipped": result.skipped}
     for plan, run in result.runs:
@@ -90,7 +90,7 @@ def _result_data(result: ApplyResult) -> dict[str, Any]:
     return data
 
 
-def _error(result: ApplyResult) -> ScalerError | None:
+def _error(result: CombinedResult) -> ScalerError | None:
     """Return the error that ends the command: PartialError if hosts were left out, or succeeded before a failure."""
     outcomes = [run for _, run in result.runs]
     error = result.error
@@ -107,7 +107,7 @@ def _error(result: ApplyResult) -> ScalerError | None:
     return PartialError(error.message, hint=error.hint)
 
 
-def _next_step(result: ApplyResult) -> str:
+def _next_step(result: CombinedResult) -> str:
     """Return the hint for hosts that were left out, with the way out of each unfinished run that holds one."""
     other_runs = [run for run in history.summaries(result.plan.cluster) if run.change != result.plan.change]
     hints = [f"run {run.run} is unfinished: {run.next}" for run in other_runs if result.skipped.keys() & run.hosts]

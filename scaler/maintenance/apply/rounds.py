@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.app.change import Proposal
+from scaler.app.change import CombinedResult, Proposal
 from scaler.app.inventory.running import groups_changed_by, names_by_group, with_groups
 from scaler.errors import GuardError, PartialError, ScalerError
 from scaler.gateways import inventory
@@ -22,27 +22,11 @@ if TYPE_CHECKING:
     from scaler.app.change import Change
     from scaler.app.runs.commit import Committer
     from scaler.app.session import Session
-    from scaler.engine.run import Outcome
     from scaler.maintenance.apply.planning import ApplyOptions, PlannedRound
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import CombinedPlan, Plan
 
 _PLAN_AGAIN = "run the same command again: it plans the rest"
-
-
-@dataclass
-class ApplyResult:
-    """The ``runs`` of the command, and the ``error`` that prevented a further one; ``plan`` is the first one shown."""
-
-    plan: CombinedPlan
-    runs: list[tuple[Plan, Outcome]] = field(default_factory=list)
-    skipped: dict[str, str] = field(default_factory=dict)
-    error: ScalerError | None = None
-
-    @property
-    def has_failed(self) -> bool:
-        """Return whether a round has failed, or could not begin."""
-        return self.error is not None or any(outcome.failed for _, outcome in self.runs)
 
 
 @dataclass
@@ -54,10 +38,10 @@ class Applier:
     options: ApplyOptions
     show: Callable[[CombinedPlan, Sequence[Cluster]], None]
 
-    def apply(self) -> ApplyResult:
+    def apply(self) -> CombinedResult:
         """Plan, confirm and run all rounds; an error is raised only if no run has ended before it."""
         planner = self._new_planner()
-        result = ApplyResult(planner.plan_all())
+        result = CombinedResult(planner.plan_all())
         try:
             self._carry_out(planner, result.plan, result)
             while planner.is_partial and result.runs and not result.has_failed:
@@ -81,7 +65,7 @@ class Applier:
         self.session.cluster = differences.running.cluster
         return RoundPlanner(self.session, differences, self.options, report.say)
 
-    def _must_be_able_to_continue(self, rest: CombinedPlan, result: ApplyResult) -> None:
+    def _must_be_able_to_continue(self, rest: CombinedPlan, result: CombinedResult) -> None:
         """Refuse a second plan that --expect has not covered, or that repeats a run."""
         if self.change.options.expect:
             raise PartialError(
@@ -91,7 +75,7 @@ class Applier:
         if any(plan.steps == rest.rounds[0].steps for plan, _ in result.runs):
             raise PartialError("the last run had no lasting effect", hint="scaler status")
 
-    def _carry_out(self, planner: RoundPlanner, plan: CombinedPlan, result: ApplyResult) -> None:
+    def _carry_out(self, planner: RoundPlanner, plan: CombinedPlan, result: CombinedResult) -> None:
         """Check and confirm ``plan``, run its rounds, and commit the inventory."""
         change = self.change
         session = self.session
@@ -122,7 +106,7 @@ class Applier:
         planner: RoundPlanner,
         plan: CombinedPlan,
         digests: dict[str, str],
-        result: ApplyResult,
+        result: CombinedResult,
         committer: Committer | None,
     ) -> None:
         for number, confirmed in enumerate(planner.rounds, start=1):

@@ -151,6 +151,19 @@ def test_hosts_are_added_before_others_are_removed(life: Life, edit: dict[str, s
     assert_applied(life, written)
 
 
+def test_a_new_flag_reaches_the_masters_that_stay_before_one_is_swapped(life: Life) -> None:
+    cluster = life.cluster
+    cluster.role_variables["all"] = {"kube_apiserver_extra_args": {"max-requests-inflight": "4321"}}
+    assert life.run("apply --check").data["differs"] == ["m1", "m2", "m3"]
+    assert "scaler apply" in refusal_of(life, "add-master m4 m5").error["hint"]
+    written = move(cluster, m4=MASTER, m1="standby")
+    result = life.run("apply --prune")
+    assert result.code == 0, result.error
+    assert rounds_of(result) == ["apply m2 m3", "add-master m4", "remove-master m1"]
+    assert cluster.files_on_hosts.hosts_with("4321") == {"m2", "m3", "m4"}
+    assert_applied(life, written)
+
+
 def test_only_hosts_on_standby_are_removed_and_only_with_prune(life: Life) -> None:
     move(life.cluster, w1="standby", w2="")
     result = life.run("apply")
@@ -320,9 +333,13 @@ def test_another_machine_rolls_a_killed_round_back(life: Life, edit: dict[str, s
     (run,) = life.controller.plans
     life.wait()
     take_over(life)
-    assert life.run(f"runs rollback {run}").code == 0
+    rolled_back = life.run(f"runs rollback {run}")
+    assert rolled_back.code == 0
     assert (life.cluster.directory / "hosts.yml").read_text() == written
-    assert_applied(life, move(life.cluster, **dict.fromkeys(edit, before)))
+    reverted = move(life.cluster, **dict.fromkeys(edit, before))
+    # A rollback restarts no API server, and names the command that does.
+    life.recover(rolled_back)
+    assert_applied(life, reverted)
 
 
 def test_the_unfinished_run_of_another_command_is_not_reversed(life: Life) -> None:
