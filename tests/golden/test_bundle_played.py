@@ -13,8 +13,10 @@ import pytest
 
 from scaler import assets
 from scaler.gateways.local.process import run
+from scaler.install.role_files import RoleFile
 from scaler.lab import pythons
 from tests.golden.played import play
+from tests.unit.host.sandbox import Sandbox
 
 RESULTS = Path("/run/scaler")
 
@@ -106,3 +108,33 @@ def test_worker_send_takes_the_variable_of_earlier_releases(tmp_path: Path) -> N
     argv = [program, "-i", str(tmp_path / "hosts.yml"), str(assets.PLAYBOOKS / "worker_send.yml"), "--check"]
     env = {"PYTHONPATH": str(assets.PLAYBOOKS.parent), "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")}
     assert re.search(r"n1 +: ok=1 +changed=1 +unreachable=0 +failed=0", run(argv, env=env).out)
+
+
+def test_a_host_is_reset_completely_after_new_settings(tmp_path: Path) -> None:
+    host = Sandbox(tmp_path)
+    host.stand_in("systemctl")
+    changed = host.write("etc/changed", "packaged")
+    deleted = host.write("etc/deleted", "packaged")
+    created = tmp_path / "etc/new/created"
+    receipt = tmp_path / "records/worker.json"
+    play(
+        tmp_path,
+        {"receipt": str(receipt), "files": [{"dest": str(path), "content": "old"} for path in (changed, deleted)]},
+    )
+
+    group = {"group": "node", "records": str(receipt.parent)}
+    digests = {str(path): "" for path in (changed, deleted, created)}
+    kept = host.change("settings.keep", **group, digests=digests, units=[], state_files=[])
+    source = host.write("rendered", "{{ new }}")
+    files = [RoleFile(str(path), b"", "kubelet").as_entry(source) for path in (changed, created)]
+    variables = {"ansible_connection": "local", "scaler_receipt": kept["receipt"], "scaler_files": files}
+    inventory = host.write("hosts.yml", json.dumps({"workers": {"hosts": {"n1": variables}}}))
+    program = str(Path(sys.executable).with_name("ansible-playbook"))
+    env = {"PYTHONPATH": str(assets.PLAYBOOKS.parent), "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")}
+    run([program, "-i", str(inventory), str(assets.PLAYBOOKS / "settings.yml")], env=env)
+    host.change("settings.activate", **group, deleted=[str(deleted)])
+    assert [path.read_text() for path in (changed, created, deleted)] == ["{{ new }}", "{{ new }}", "packaged"]
+
+    assert play(tmp_path, {"receipt": str(receipt), "state": "absent", "pods": False})["notices"] == []
+    assert (changed.read_text(), deleted.read_text()) == ("packaged", "packaged")
+    assert (created.parent.exists(), receipt.parent.exists()) == (False, False)

@@ -15,6 +15,7 @@ from scaler.steps.cluster.objects import CREATE_CLUSTER_OBJECTS
 from tests.fakes.controllers import PowerCutError
 from tests.fakes.kube import all_well
 from tests.fakes.whole_cluster import WholeCluster
+from tests.life.life import living
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli, opened, run_json, unfinished
 
@@ -341,3 +342,12 @@ def test_a_worker_in_an_unfinished_reboot_is_skipped(build: Build) -> None:
     cluster.role_variables["w1"] = cluster.role_variables["m1"] = KUBELET
     assert failure() == naming("w1", "scaler runs resume")
     assert cluster.files_on_hosts.log == ["m1 kubelet"]
+
+
+def test_settings_last_through_a_join_and_an_upgrade() -> None:
+    with living("three masters") as life:
+        life.cluster.role_variables["all"] = {**KUBELET, **API_SERVER, **ETCD, **BALANCER}
+        for command in ("apply", "add-node w4", "upgrade --to 1.27.4", "apply --check"):
+            result = life.run(command)
+            assert result.code == 0, result
+        assert life.cluster.files_on_hosts.hosts_with("eventBurst: 4321") == {*MASTERS, *WORKERS, "w4"}
