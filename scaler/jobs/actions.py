@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, Field, model_validator
 
@@ -39,10 +39,14 @@ Size = Annotated[int | str, BeforeValidator(_size)]
 
 
 class BaseAction(WrittenValue):
-    """An action; ``changes`` is true if it may add, remove or reboot nodes."""
+    """An action."""
 
     do: str
-    changes: ClassVar[bool] = False
+
+    @property
+    def changes(self) -> bool:
+        """Whether it may add, remove, configure or reboot nodes."""
+        return False
 
     @property
     def makes_run(self) -> bool:
@@ -60,10 +64,17 @@ class BaseAction(WrittenValue):
         return False
 
 
-class _DrainingAction(BaseAction):
-    """An action that may drain nodes, with the options of a drain."""
+class _ChangingAction(BaseAction):
+    """An action that changes nodes."""
 
-    changes: ClassVar[bool] = True
+    @property
+    def changes(self) -> bool:
+        """Whether it may change nodes."""
+        return True
+
+
+class _DrainingAction(_ChangingAction):
+    """An action that may drain nodes, with the options of a drain."""
 
     timeout: Seconds | None = None
     force: bool = False
@@ -152,10 +163,8 @@ class Scale(_DrainingAction):
         return self
 
 
-class AddNode(BaseAction):
+class AddNode(_ChangingAction):
     """Add named hosts as workers."""
-
-    changes: ClassVar[bool] = True
 
     do: Literal["add-node"]
     hosts: tuple[NodeName, ...] = Field(min_length=1)
@@ -207,6 +216,28 @@ class Repair(_DrainingAction):
         if self.pool is None and "pool" in self.model_fields_set:
             raise ValueError("pool has no value: name a pool, or delete the key to repair all workers")
         return self
+
+
+class Apply(_DrainingAction):
+    """Make the settings and the workers match the inventory; with ``check``, only fail if the cluster differs."""
+
+    do: Literal["apply"]
+    prune: bool = False
+    check: bool = False
+    max_unavailable: int | None = Field(default=None, ge=1)
+    allow_untested: bool = False
+
+    @property
+    def changes(self) -> bool:
+        """Whether it applies the differences."""
+        return not self.check
+
+    @model_validator(mode="before")
+    @classmethod
+    def _check_is_not_empty(cls, given: object) -> object:
+        if isinstance(given, dict) and given.get("check", False) is None:
+            raise ValueError("check has no value: set it to true, or delete the key to change the cluster")
+        return given
 
 
 class VerifyNodes(BaseAction):
@@ -273,6 +304,6 @@ class Certs(BaseAction):
 
 
 Action = Annotated[
-    Scale | AddNode | RemoveNode | Reboot | Repair | VerifyNodes | ShowStatus | SaveSnapshot | Defrag | Certs,
+    Scale | AddNode | RemoveNode | Reboot | Repair | Apply | VerifyNodes | ShowStatus | SaveSnapshot | Defrag | Certs,
     Field(discriminator="do"),
 ]

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.jobs.actions import (
     AddNode,
+    Apply,
     Certs,
     Defrag,
     Reboot,
@@ -73,7 +74,7 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
             return ("add-node", *action.hosts, *_named_options(action))
         case RemoveNode():
             return ("remove-node", *action.hosts, *_drain_options(action))
-        case Reboot() | Repair():
+        case Reboot() | Repair() | Apply():
             return (action.do, *getattr(action, "hosts", ()), *_named_options(action))
         case VerifyNodes():
             return ("verify", *action.hosts)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from scaler.jobs.actions import Action, AddNode, Certs, Defrag, Reboot, Repair, SaveSnapshot, Scale
+from scaler.jobs.actions import Action, AddNode, Apply, Certs, Defrag, Reboot, Repair, SaveSnapshot, Scale
 from scaler.model.clouds import BINARY
 
 
@@ -13,7 +13,7 @@ def why_unsupported(action: Action, kind: str, *, rolls_back: bool) -> str:
     cluster = f"the cluster is of kind {kind}"
     why = ""
     match action:
-        case Reboot() | Repair() | SaveSnapshot() | Defrag() | Certs():
+        case Reboot() | Repair() | Apply() | SaveSnapshot() | Defrag() | Certs():
             why = f"action {action.do} is for self-managed clusters, and {cluster}"
         case AddNode():
             why = f"add-node takes hosts of self-managed clusters, and {cluster}; use scale with pool and to"

@@ -32,8 +32,9 @@ _EXAMPLE = assets.INVENTORIES / "example" / FILE
 MAX_JOBS = 1000
 _SIZES = ("workers", "to", "at_least", "at_most", "min", "max")
 _BARE_SHORTHAND = re.compile(r"\bschedule: +(@\w+)")
-# Without a value, these keys of actions and of guards would silently mean all hosts, or no limit.
+# Without a value, these keys of actions and of guards would silently mean all hosts, a real change, or no limit.
 _EMPTY: dict[str, dict[str, object]] = {
+    "apply": {"check": None},
     "repair": {"pool": None},
     "scale": {"pool": None},
     "verify": {"hosts": ()},

@@ -146,6 +146,7 @@ def health(data: Mapping[str, Any]) -> Health | None:
         etcd_well=etcd,
         certificates=_expiries(status, status.at),
         problems=problems,
+        outdated_nodes=len(status.settings.outdated) if status.settings else None,
     )
 
 

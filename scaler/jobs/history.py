@@ -61,6 +61,8 @@ class Health(Value):
     etcd_well: bool | None = None
     certificates: tuple[CertificateExpiry, ...] = ()
     problems: tuple[str, ...] = ()
+    # Left out if there are none, so that earlier releases can read the record.
+    outdated_nodes: int | None = Field(default=None, exclude_if=lambda count: not count)
 
 
 class Totals(Value):
@@ -79,6 +81,8 @@ class JobRecord(AliasedValue):
     the commands left for the operator to do. ``reports`` are the paths of the HTML reports of its runs.
     ``failed_joins`` are the hosts that failed to join and were rolled back, even if others took their place.
     ``closed`` are the unfinished runs that its size has replaced. ``test`` marks the message of ``scaler job notify``.
+    ``configured`` are the hosts that got new settings. ``differs`` are the hosts that differ from the inventory, or
+    None if the job has not checked that.
     """
 
     record: Literal["scaler/job/v1"] = "scaler/job/v1"
@@ -101,6 +105,8 @@ class JobRecord(AliasedValue):
     later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     reports: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     rebooted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    configured: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    differs: tuple[str, ...] | None = Field(default=None, exclude_if=lambda value: value is None)
     failed_joins: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     closed: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     test: bool = Field(default=False, exclude_if=lambda value: not value)
@@ -111,6 +117,11 @@ class JobRecord(AliasedValue):
     last_success: datetime | None = None
     totals: Totals = Totals()
     notified: dict[str, str] = Field(default={}, validation_alias="told", serialization_alias="told")
+
+    @property
+    def hosts_by_change(self) -> dict[str, tuple[str, ...]]:
+        """Return the changed hosts, by the key that they have in the record and in the result of a command."""
+        return {"added": self.added, "removed": self.removed, "rebooted": self.rebooted, "configured": self.configured}
 
     @property
     def needs_attention(self) -> bool:

@@ -50,7 +50,7 @@ def subject(record: JobRecord) -> str:
     """Return the result of a job in one line."""
     if record.test:
         return f"scaler: test notification for the jobs of {record.cluster}"
-    hosts = {"added": record.added, "removed": record.removed, "rebooted": record.rebooted}
+    hosts = record.hosts_by_change
     changed = " ".join(f"{verb} {', '.join(names)}" for verb, names in hosts.items() if names)
     if record.failed_joins:
         changed += f"{'; ' if changed else ''}{', '.join(record.failed_joins)} failed to join"

@@ -21,10 +21,12 @@ _ABOUT = {
     "scaler_job_runs_total": "counter: How often it ran.",
     "scaler_job_changes_total": "counter: How many nodes it has added and removed.",
     "scaler_job_failures_total": "counter: Number of failed runs.",
+    "scaler_job_differing_hosts": "gauge: Hosts that differed from the inventory in its last run.",
     "scaler_cluster_api_up": "gauge: 1 if the API answered.",
     "scaler_cluster_seen_timestamp_seconds": "gauge: When a job last read the cluster's status, in Unix time.",
     "scaler_cluster_nodes": "gauge: Nodes of the cluster.",
     "scaler_cluster_nodes_ready": "gauge: Nodes that are Ready.",
+    "scaler_cluster_nodes_outdated": "gauge: Nodes with older settings than the inventory.",
     "scaler_cluster_etcd_healthy": "gauge: 1 if all voting members of etcd are healthy and one leads.",
     "scaler_cluster_etcd_voters": "gauge: Voting members of etcd.",
     "scaler_cluster_etcd_voters_healthy": "gauge: Healthy voting members of etcd.",
@@ -61,6 +63,8 @@ def _of_job(record: JobRecord, job: dict[str, str]) -> Iterator[Sample]:
     yield "scaler_job_runs_total", job, record.totals.runs
     yield "scaler_job_changes_total", job, record.totals.changes
     yield "scaler_job_failures_total", job, record.totals.failures
+    if record.differs is not None:
+        yield "scaler_job_differing_hosts", job, len(record.differs)
 
 
 def _of_cluster(record: JobRecord, cluster: dict[str, str]) -> Iterator[Sample]:
@@ -73,6 +77,7 @@ def _of_cluster(record: JobRecord, cluster: dict[str, str]) -> Iterator[Sample]:
     known = (
         ("scaler_cluster_nodes", health.nodes),
         ("scaler_cluster_nodes_ready", health.ready),
+        ("scaler_cluster_nodes_outdated", health.outdated_nodes),
         ("scaler_cluster_etcd_healthy", health.etcd_well),
         ("scaler_cluster_etcd_voters", health.voters),
         ("scaler_cluster_etcd_voters_healthy", health.healthy_voters),

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, model_validator
 
-from scaler.jobs.actions import Action
+from scaler.jobs.actions import Action, Apply
 from scaler.jobs.cluster_kind import why_unsupported
 from scaler.jobs.dates import Dates
 from scaler.jobs.schedule import zones
@@ -132,6 +132,8 @@ class Job(WrittenValue):
     def _must_be_consistent(self) -> Job:
         if not self.limit:
             raise ValueError("limit 0s leaves no time to do anything")
+        if self.on_failure.then == "roll-back" and isinstance(self.action, Apply):
+            raise ValueError("action apply has no roll-back: to undo a change, revert the inventory")
         if self.on_failure.then == "roll-back" and not self.action.allows_rollback:
             raise ValueError(f"action {self.action.do} changes nothing that could be rolled back")
         if not self.action.changes and (self.guards.max_change or self.guards.min_ready):

@@ -6,12 +6,16 @@ import shlex
 from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
-from scaler.cli.output import plan_view
+from scaler.app.inventory.running import groups_changed_by, names_by_group, with_groups
+from scaler.cli.output import apply_view, plan_view
 from scaler.cli.output.console import lines as table_lines
 from scaler.cli.output.console import out, paragraph
 from scaler.jobs import argv, history, service
+from scaler.jobs.actions import Apply
 from scaler.jobs.model import DAYS
 from scaler.model.durations import as_text
+from scaler.model.inventory import Cluster
+from scaler.plan.plan import CombinedPlan, Plan
 from scaler.plan.pool_plan import read_plan
 
 if TYPE_CHECKING:
@@ -130,7 +134,7 @@ def _failure(policy: Mapping[str, Any]) -> str:
 
 def show_record(record: JobRecord) -> None:
     """Print the result of a job's run, and what it has changed."""
-    hosts = {"added": record.added, "removed": record.removed, "rebooted": record.rebooted, "closed run": record.closed}
+    hosts = {**record.hosts_by_change, "closed run": record.closed}
     text = "; ".join(f"{verb} {', '.join(names)}" for verb, names in hosts.items() if names)
     # Only the actions that can change the cluster have --yes.
     if "--yes" in record.action.split() and not (text or record.changed or record.later):
@@ -164,12 +168,37 @@ def show_preview(known: ClusterJobs, named: NamedJob, preview: Preview, *, verbo
         mark, style = _MARKS[check.result]
         paragraph(console, f"{mark} {check.check}: {check.message}", style)
     if (fields := preview.planned.get("plan")) and known.inventory:
+        if isinstance(named.job.action, Apply) and isinstance(known.inventory, Cluster):
+            _show_rounds(CombinedPlan.model_validate(fields), known.inventory, verbose=verbose)
+            return
         plan = read_plan(fields)
         plan_view.show(plan, known.inventory, verbose=verbose)
         if plan.empty and not plan.present and named.job.action.changes:
             console.print("nothing would change")
     elif not named.job.action.makes_run:
         console.print("this command changes no node, and has no plan")
+
+
+def _show_rounds(plan: CombinedPlan, listed: Cluster, *, verbose: bool) -> None:
+    """Print the plan of a job ``apply``, whose inventory ``listed`` has the groups as they will be afterwards."""
+    clusters = [listed]
+    for part in reversed(plan.rounds):
+        clusters.insert(0, _cluster_before(clusters[0], part))
+    apply_view.show_plan(plan, clusters, verbose=verbose)
+    if plan.empty:
+        out().print("nothing would change")
+
+
+def _cluster_before(after: Cluster, plan: Plan) -> Cluster:
+    """Return the cluster without the hosts that ``plan`` adds, and with those that it removes."""
+    names = names_by_group(after)
+    for host in plan.hosts:
+        for group in groups_changed_by(plan, host, has_stacked_etcd=after.has_stacked_etcd):
+            if plan.removes(host):
+                names[group].add(host.name)
+            elif host.name not in plan.present:
+                names[group].discard(host.name)
+    return with_groups(after.listed or after, names)
 
 
 def show_notified(errors: Mapping[str, str]) -> None:

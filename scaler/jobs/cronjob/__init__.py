@@ -15,7 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.cloud_inventory import must_have_kubeconfig
 from scaler.jobs import schedule
-from scaler.jobs.actions import Reboot
+from scaler.jobs.actions import Apply, Reboot
 from scaler.jobs.cronjob import files, pod, rbac
 from scaler.jobs.targets import Mail
 from scaler.model.endpoints import join_host_port
@@ -222,9 +222,10 @@ def _warnings(known: ClusterJobs, settings: pod.PodSettings, version: str) -> It
             f"job {named.name} has no CronJob, since a renewal needs the keys of the CAs and replaces the admin "
             f"kubeconfig; schedule it on the machine that has them: scaler job run {named.name} --scheduled"
         )
-    rebooting = [named.name for named in jobs if isinstance(named.job.action, Reboot)]
-    if rebooting and not settings.remote:
-        yield f"job {rebooting[0]} cannot drain the node that its own pod is on: run it elsewhere with --remote"
+    actions = {named.name: named.job.action for named in jobs if named.job.action.changes}
+    draining = [name for name, action in actions.items() if isinstance(action, Reboot | Apply)]
+    if draining and not settings.remote:
+        yield f"job {draining[0]} cannot drain the node that its own pod is on: run it elsewhere with --remote"
     if version and not reached(version, _TIME_ZONES):
         yield f"Kubernetes {version} reads schedules in the time zone of kube-controller-manager, which must be UTC"
     if known.jobs.metrics:

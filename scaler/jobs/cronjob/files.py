@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 from scaler.errors import InputError
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.local.process import run
-from scaler.jobs.actions import Reboot
+from scaler.jobs.actions import Apply, Reboot
 from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
@@ -94,6 +95,9 @@ def find(known: ClusterJobs, cluster: Cluster | CloudCluster, url: str) -> PodFi
             found.add(secret.file, secret.credential or "")
     for path in (*_inventory(cluster), *_credentials(cluster)):
         found.add(path)
+    for named in known.jobs.named():
+        for path in _files_for_hosts(cluster, named.job):
+            found.add(path)
     if sum(path.stat().st_size for path in found.by_key.values() if os.access(path, os.R_OK)) > _SECRET_BYTES:
         raise InputError(
             f"the files of {known.directory} that are not in git are larger than a Secret, which holds 1 MiB",
@@ -133,6 +137,17 @@ def _inventory(cluster: Cluster | CloudCluster) -> Iterator[Path]:
         private = (pki and path.is_relative_to(pki)) or path.suffix in {".key", ".kubeconfig"}
         if path.is_file() and not (hidden or private or path == cluster.settings.admin_kubeconfig):
             yield path
+
+
+def _files_for_hosts(cluster: Cluster | CloudCluster, job: Job) -> Iterator[Path]:
+    """Yield the files that the inventory's variables name, and that ``job`` installs or compares."""
+    if not isinstance(cluster, Cluster):
+        return
+    if isinstance(job.action, Apply):
+        yield from cluster.settings.kube_apiserver_files.values()
+        yield from cluster.settings.etcd_files.values()
+    if isinstance(job.action, Apply) or moves_hosts(cluster, job):
+        yield from node_inputs.local_files(cluster)
 
 
 def _credentials(cluster: Cluster | CloudCluster) -> Iterator[Path]:

@@ -9,7 +9,7 @@ from scaler.drivers import cni
 from scaler.gateways.kube import lease, resources
 from scaler.install import node_access
 from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
-from scaler.jobs.actions import VerifyNodes
+from scaler.jobs.actions import Apply, VerifyNodes
 from scaler.model.inventory import Cluster
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.plan.catalog.changes import HOST_CHANGES, POOL_CHANGES
@@ -66,6 +66,8 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
         yield from _full_verification(cluster.settings.verify_pods.namespace or "")
     if action.makes_run and not action.needs_ca_keys:
         yield from _run()
+    if isinstance(action, Apply):
+        yield from _comparison()
     if not action.changes:
         return
     yield Grant("watch patch delete", "nodes")
@@ -103,6 +105,17 @@ def _full_verification(namespace: str) -> Iterator[Grant]:
     yield Grant("list", "storageclasses", "storage.k8s.io")
     yield Grant("create list delete", "configmaps secrets persistentvolumeclaims", namespace=namespace)
     yield Grant("create get patch delete", "deployments statefulsets", "apps", namespace)
+
+
+def _comparison() -> Iterator[Grant]:
+    """Yield the rights to compare the cluster with its inventory; all of them only read."""
+    # The journals show an outdated inventory, and unfinished runs.
+    yield Grant("get list", "secrets", namespace=_SYSTEM)
+    yield Grant("get", "configmaps services", namespace=_SYSTEM)
+    yield Grant("get", "deployments", "apps", _SYSTEM)
+    yield Grant("get", "endpoints", namespace="default", names=("kubernetes",))
+    yield Grant("get", "namespaces", names=(_SYSTEM,))
+    yield Grant("list", "pods")
 
 
 def _run() -> Iterator[Grant]:

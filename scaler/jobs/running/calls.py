@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 # Seconds between attempts while another machine holds the cluster's lock: this machine cannot see when it is released.
 LEASE_SECONDS = 15.0
 STATUS_SECONDS = 120.0
-_COMMITTING = {"scale", "add-node", "remove-node", "repair"}
+_COMMITTING = {"scale", "add-node", "remove-node", "repair", "apply"}
 _COMMITTING_ON_RUNS = {"resume", "rollback"}
 
 
@@ -124,7 +124,8 @@ def error_of(result: CommandResult, what: str = "") -> ScalerError:
 
 def call(run: JobRun, argv: Sequence[str]) -> CommandResult:
     """Run a command. If another run has locked the cluster, wait for it as long as the job allows."""
-    if run.named.job.commit and (argv[0] in _COMMITTING or (argv[0] == "runs" and argv[1] in _COMMITTING_ON_RUNS)):
+    commits = run.named.job.commit and run.named.job.action.makes_run
+    if commits and (argv[0] in _COMMITTING or (argv[0] == "runs" and argv[1] in _COMMITTING_ON_RUNS)):
         argv = (*argv, "--commit")
     targets = run.relative_size.targets() if run.relative_size else []
     while True:
@@ -172,7 +173,7 @@ def _wait_for_lock(run: JobRun, refused: CommandRecord) -> None:
 def record_changes(run: JobRun, result: CommandResult) -> None:
     """Record what a command changed."""
     data = result.data
-    keys = ("added", "removed", "rebooted")
+    keys = run.record.hosts_by_change
     hosts = {key: tuple(dict.fromkeys((*getattr(run.record, key), *(data.get(key) or ())))) for key in keys}
     failed_joins = (data.get("measures") or {}).get(FAILED_JOINS, ())
     failed = dict.fromkeys((*run.record.failed_joins, *failed_joins))

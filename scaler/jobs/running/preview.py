@@ -9,10 +9,12 @@ from scaler.engine import history
 from scaler.errors import GuardError
 from scaler.gateways.parallel import catch_error
 from scaler.gateways.timeouts import scaled
-from scaler.jobs import argv, due, guards
+from scaler.jobs import apply_guards, argv, due, guards
+from scaler.jobs.actions import Apply
 from scaler.jobs.running import calls, takeover, unfinished
 from scaler.model.inventory import Cluster
 from scaler.model.summaries import host_list, shown
+from scaler.plan.plan import CombinedPlan
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -55,7 +57,8 @@ def of(known: ClusterJobs, named: NamedJob, now: datetime, commands: Commands) -
         planned = result.data
     if job.action.changes:
         checks += _unfinished_runs(known, named, planned)
-        checks += _size_checks(known, named, planned, commands)
+        size_checks = _apply_checks if isinstance(job.action, Apply) else _size_checks
+        checks += size_checks(known, named, planned, commands)
     refusal = next((check for check in checks if check.result == "refused"), None)
     error = GuardError(f"job {named.name} would be refused: {refusal.message}", hint=refusal.hint) if refusal else None
     return Preview(checks, planned, error)
@@ -86,7 +89,9 @@ def _unfinished_runs(known: ClusterJobs, named: NamedJob, planned: Mapping[str, 
     journals = history.History(history.runs(known.cluster))
     replaced = {run.name for run in takeover.replaced_runs(named, known.jobs.named(), journals)}
     for run in journals.unfinished():
-        if run.name in replaced or run.job == named.name:
+        if run.job == named.name and isinstance(named.job.action, Apply):
+            yield JobCheck("no_unfinished", "warning", f"the plan below continues run {run.name} ({run.change})")
+        elif run.name in replaced or run.job == named.name:
             first = _first_steps(journals, run) if run.name in replaced else "resumed"
             message = f"run {run.name} ({run.change}) would first be {first}; the plan below does not include that"
             yield JobCheck("no_unfinished", "warning", message)
@@ -120,3 +125,22 @@ def _size_checks(
         status = commands.run(argv.status(str(known.directory)), seconds=scaled(calls.STATUS_SECONDS))
         enough = f"at least {limits.min_ready} nodes of the whole cluster stay Ready"
         yield _guard("min_ready", guards.below_min_ready(limits, change, guards.health(status.data)), enough)
+
+
+def _apply_checks(
+    known: ClusterJobs, named: NamedJob, planned: Mapping[str, Any], commands: Commands
+) -> Iterator[JobCheck]:
+    limits = named.job.guards
+    rounds = apply_guards.rounds_of(CombinedPlan.model_validate(planned["plan"]))
+    yield _guard("action", apply_guards.control_plane_error(rounds), "control-plane membership does not change")
+    if limits.max_change is not None:
+        within = f"it changes {len(apply_guards.changed_hosts(rounds))} of at most {limits.max_change} hosts"
+        yield _guard("max_change", apply_guards.exceeds_max_change(limits, rounds), within)
+    if limits.min_ready is not None:
+        status = commands.run(argv.status(str(known.directory)), seconds=scaled(calls.STATUS_SECONDS))
+        nodes = status.data.get("nodes")
+        if nodes is None:
+            why = guards.below_min_ready(limits, guards.NodeChange(), health=None)
+        else:
+            why = apply_guards.below_min_ready(limits, rounds, [node["name"] for node in nodes if node["ready"]])
+        yield _guard("min_ready", why, f"no drain or removal leaves fewer than {limits.min_ready} nodes Ready")

@@ -12,6 +12,7 @@ from scaler.engine import history
 from scaler.errors import (
     AbortedError,
     BusyError,
+    DiffersError,
     GuardError,
     InputError,
     NotNowError,
@@ -24,7 +25,7 @@ from scaler.jobs import argv as job_argv
 from scaler.jobs import certificates, due, limits, schedule
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
-from scaler.jobs.actions import Certs, Reboot, Repair, SaveSnapshot, Scale, ShowStatus
+from scaler.jobs.actions import Apply, Certs, Reboot, Repair, SaveSnapshot, Scale, ShowStatus
 from scaler.jobs.running import relative, shared_runs, takeover, unfinished
 from scaler.jobs.running.calls import (
     ForwardedInterrupts,
@@ -50,8 +51,8 @@ if TYPE_CHECKING:
     from scaler.jobs.history import JobRecord
     from scaler.jobs.model import NamedJob
 
-# No retry after these: invalid input stays invalid, and an interrupted job must not start again.
-_FINAL = {InputError.exit_code, AbortedError.exit_code}
+# No retry after these: invalid input stays invalid, a difference stays, and an interrupted job must not start again.
+_FINAL = {InputError.exit_code, DiffersError.exit_code, AbortedError.exit_code}
 
 
 def begin(
@@ -195,6 +196,9 @@ def _close_own_run(run: JobRun, name: str) -> bool:
 def _resume(run: JobRun) -> None:
     """Resume the runs that earlier runs of this job left unfinished."""
     action = run.named.job.action
+    if isinstance(action, Apply):
+        # Its command continues them, by the present inventory and within the job's limits.
+        return
     names = _own_runs(run) if action.makes_run else []
     if isinstance(action, Reboot):
         # Its command continues them. After a resume, it would reboot all hosts again.
@@ -228,13 +232,17 @@ def _check_change(run: JobRun, action: Action) -> None:
     It is only planned if a guard needs that.
     """
     guards, others = run.named.job.guards, _blockers(run) if action.changes else []
-    if guards.max_change is None and guards.min_ready is None and not others:
+    # The plan of apply reads every host, and its command checks the size of all rounds before the first one.
+    checks_size = not isinstance(action, Apply) and (guards.max_change is not None or guards.min_ready is not None)
+    if not checks_size and not others:
         return
     result = call(run, job_argv.plan(action, str(run.directory)))
     if result.exit_code:
         raise JobCommandError(error_of(result, "planning failed"))
     if hosts := job_guards.planned_hosts(result.data):
         unfinished.must_not_overlap(others, hosts, result.data["plan"], _cluster(run))
+    if not checks_size:
+        return
     planned = job_guards.planned_change(result.data)
     why = job_guards.exceeds_max_change(guards, planned)
     if not why and guards.min_ready is not None:
@@ -315,7 +323,7 @@ def _remaining_action(run: JobRun) -> Action:
 def _attempt(run: JobRun, action: Action) -> ScalerError | None:
     """Run the action once; return its error, or None if it succeeded."""
     argv = (*job_argv.command(action, str(run.directory)), *_hosts_to_renew(run))
-    with limits.exported(run.named.job.guards, run.record, run.inherited_hosts):
+    with limits.exported(run.named.job.guards, run.record, run.inherited_hosts, action):
         result = call(run, argv)
     run.late = result.late
     return _error_of_action(run, result)
@@ -327,6 +335,8 @@ def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
     action, data = run.named.job.action, result.data
     if isinstance(action, SaveSnapshot) and data.get("snapshot"):
         run.say(f"saved {data['snapshot']}")
+    if isinstance(action, Apply) and action.check and "differs" in data:
+        run.note(differs=tuple(data["differs"]))
     if isinstance(action, ShowStatus) and data:
         try:
             run.health, run.health_is_current = job_guards.health(data), True

@@ -28,9 +28,9 @@ NEW = "--prepare --commit --allow-untested"
 # For each kind and command line, the options that are used, that get a warning, and that are refused.
 OPTIONS = {
     ("own", "add-node w6"): (
-        f"--name --keep-going {NEW}",
+        f"--name --pool --keep-going {NEW}",
         "--count --autoscaler --rollback --verify --user --port --key",
-        "--pool --node-ip",
+        "--node-ip",
     ),
     ("cloud", "add-node --pool web"): (
         f"{POOL} --count",

@@ -56,6 +56,11 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
         {"do": "repair", "pool": "web", "after": "5m", "max_unhealthy": 2, "timeout": 60},
         "repair --timeout=60 --pool=web --after=300 --max-unhealthy=2 --cluster prod --yes --output json",
     ),
+    "apply": (
+        {"do": "apply", "prune": True, "max_unavailable": 2, "timeout": "1m", "force": True},
+        "apply --timeout=60 --force --prune --max-unavailable=2 --cluster prod --yes --output json",
+    ),
+    "apply-check": ({"do": "apply", "check": True}, "apply --check --cluster prod --output json"),
     "verify": ({"do": "verify", "hosts": ["n1"]}, "verify n1 --cluster prod --output json"),
     "defrag": ({"do": "defrag"}, "defrag --cluster prod --yes --output json"),
     "status": ({"do": "status"}, "status --cluster prod --output json"),
@@ -91,7 +96,7 @@ def parsed(argv: tuple[str, ...]) -> dict[str, Any]:
 def test_the_command_line_accepts_the_arguments_without_a_prompt(name: str) -> None:
     options = parsed(job_argv.command(action(name), "prod"))
     assert (options["cluster"], options["output"]) == ("prod", "json")
-    assert options.get("yes", True) is True
+    assert options.get("yes", True) is not options.get("check", False)
     assert options.get("plan", False) is False
 
 

@@ -31,11 +31,11 @@ from tests.fakes.playbooks import Placed
 from tests.messages import naming
 from tests.unit import examples
 from tests.unit.cli.runs import envelope_of, live
+from tests.unit.jobs.rights import denied_requests
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tests.fakes.kube import Request
     from tests.fakes.session import FakeSession
 
 __all__ = ["live"]
@@ -275,18 +275,9 @@ def assert_allowed(live: FakeSession, verb: str) -> None:
     """Run a command on the fakes, and compare its requests with the rules for a job with that action."""
     kube, rules = live.fakes.kube, rbac.rules(live.cluster, [action(do=verb, hosts=["n1"])])
 
-    def is_allowed(request: Request) -> bool:
-        resource = next(each for each in kube._resources() if each.kind == request.kind)
-        name = "/".join(filter(None, (resource.plural, request.subresource.partition("/")[0])))
-        return any(
-            (request.verb in rule["verbs"] and rule["apiGroups"] == [resource.group] and name in rule["resources"])
-            and request.name in rule.get("resourceNames", [request.name])
-            for rule in (*rules[""], *rules.get(request.namespace, ()))
-        )
-
     kube.requests.clear()
     assert envelope_of(verb, "n1", "--yes")["data"]["changed"]
-    assert {request[:5] for request in kube.requests if request.kind and not is_allowed(request)} == set()
+    assert denied_requests(kube, rules) == set()
     # An admission plugin checks this right.
     signers = {name for rule in rules[""] if "approve" in rule["verbs"] for name in rule["resourceNames"]}
     assert {each.body["spec"]["signerName"] for each in kube.requests if each.subresource == "approval"} <= signers
@@ -303,3 +294,17 @@ def test_the_rules_for_remove_node_allow_all_its_requests(live: FakeSession, tmp
     live.fakes.playbooks.hosts["n1"] = Placed()
     live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
     assert_allowed(live, "remove-node")
+
+
+def test_a_job_that_checks_can_only_read() -> None:
+    for rules in rbac.rules(examples.cluster(), [action(do="apply", check=True)]).values():
+        assert all(set(rule["verbs"]) <= {"get", "list"} for rule in rules)
+
+
+def test_a_job_that_applies_gets_the_files_that_variables_name(inventory: Path, tmp_path: Path) -> None:
+    with (inventory / "group_vars" / "all.yml").open("a") as file:
+        for variable in ("worker_files", "kube_apiserver_files"):
+            (tmp_path / variable).write_text("content")
+            file.write(f"{variable}: {{/etc/site/{variable}: {tmp_path / variable}}}\n")
+    set_jobs(inventory, drift={"schedule": "0 7 * * *", "action": {"do": "apply", "check": True}})
+    assert {"worker_files", "kube_apiserver_files"} <= secret_files(inventory).keys()

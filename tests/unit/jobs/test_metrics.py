@@ -45,6 +45,7 @@ def test_every_job_has_its_figures_and_the_cluster_has_them_once() -> None:
             CertificateExpiry(host="m1", what="ca", days=300),
         ),
         problems=("one",),
+        outdated_nodes=2,
     )
     samples = parsed(
         text(
@@ -73,6 +74,7 @@ def test_every_job_has_its_figures_and_the_cluster_has_them_once() -> None:
     assert samples["scaler_job_last_exit_code", down] == 9
     assert samples["scaler_job_failures_total", down] == 2
     assert samples["scaler_job_changes_total", down] == 12
+    assert samples["scaler_cluster_nodes_outdated", prod] == 2
     assert samples["scaler_job_runs_total", down] == 7
     assert samples["scaler_job_last_result", (*down, ("result", "failed"))] == 1
     assert samples["scaler_job_last_result", (*down, ("result", "done"))] == 0

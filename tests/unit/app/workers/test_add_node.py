@@ -127,7 +127,8 @@ def test_keep_going_fails_if_the_other_hosts_are_workers_already(live: FakeSessi
 def test_a_warning_refuses_no_host_and_is_in_the_plan(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].clock_offset = 1.0
     ready = prepared(live, "n1")
-    (warning,) = ready.plan.warnings
+    not_compared, warning = ready.plan.warnings
+    assert not_compared == naming("m1", "not compared")
     assert warning == naming("n1", "clock", "1.0 s ahead")
 
 
