@@ -126,6 +126,8 @@ class Change:
     must_allow: Callable[[Runner, AnyPlan], None]
     first_plan: Plan | None = None
     later_options: object = None
+    # The command carries out edits of the inventory, so these are no reason for a refusal.
+    applies_edits: bool = False
     # The plan that the user has confirmed, with the actions of its proposal.
     _confirmed: tuple[AnyPlan, object] | None = None
 
@@ -512,7 +514,7 @@ class Change:
         with (
             self._lock_and_connect(cluster, command, connect_for_change) as session,
             # If the change is refused and the inventory is out of date, this adds that likely cause to the error.
-            checkout.explaining_refusals(session, applies_edits=command == "apply"),
+            checkout.explaining_refusals(session, applies_edits=self.applies_edits),
         ):
             for warning in session.warnings:
                 self.report.warn(warning)

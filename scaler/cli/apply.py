@@ -58,6 +58,7 @@ def apply(
             )
         options = ApplyOptions(prune, allow_even, max_unavailable, drain_flags.to_drain())
         act = partial(_check, command) if check else partial(_apply, command, options)
+        command.change.applies_edits = True
         command.change.on_hosts(flags.cluster, "apply", act, must_have_cluster)
 
 

@@ -13,7 +13,7 @@ from scaler.model.etcd import Database
 from scaler.model.etcd_data import Restore
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
-from scaler.model.node_marks import Marks
+from scaler.model.node_marks import Marks, MarksChange
 from scaler.model.preparation import Preparation
 from scaler.model.rejoin import Rejoin
 from scaler.model.settings_change import SettingsChange
@@ -25,7 +25,6 @@ from scaler.plan.catalog.steps import Tag, has_tag
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.endpoint_change import EndpointChange
 from scaler.plan.pods import Leaving
-from scaler.plan.pool_marks import MarksChange
 from scaler.plan.restored_nodes import RestoredNodes
 from scaler.plan.standby import Sizing
 

@@ -267,6 +267,11 @@ class FilesOnHosts:
         self.log.append(f"{name} {unit.removesuffix('.service')}")
         loaded = "".join(file.text for file in self._files[name].values() if file.is_read_by(unit))
         self._loaded[name, unit] = loaded
+        if unit == APISERVER:
+            # The flags that add-master compares are those of the inventory from which the unit was written.
+            inventory = self._files[name][f"/etc/systemd/system/{unit}"].inventory
+            flags = inventory.variables_of(inventory.hosts()[name]).get("kube_apiserver_extra_args", {})
+            self._plane.machines[name].variables["kube_apiserver_extra_args"] = flags
         crashing = self._plane.fakes.ssh.machines[name].crashing
         crashing.pop(unit, None)
         self._plane.sick.discard((name, unit))

@@ -40,7 +40,7 @@ class RunningHosts:
         if runs_etcd:
             components += (ETCD,)
         running_hosts = cluster.masters if becomes == "masters" else cluster.etcd
-        leaving = _leaving_hosts(cluster, running_hosts)
+        leaving = setups.leaving_hosts(cluster, running_hosts)
         staying = [host for host in running_hosts if host not in leaving]
         self._running_setups = setups.read_all(session.ssh, staying, components)
         if becomes == "masters":
@@ -200,14 +200,6 @@ class RunningHosts:
         if len(set(quotas.values())) > 1:
             listing = ", ".join(f"{name} {quota}" for name, quota in quotas.items())
             yield f"etcd's members differ in quota-backend-bytes ({listing}): writes stop when the smallest is reached"
-
-
-def _leaving_hosts(cluster: Cluster, running: Sequence[Host]) -> list[Host]:
-    """Return the ``running`` hosts that were moved to standby, unless all were: apply gives them no new settings."""
-    if cluster.listed is None or cluster.settings.adopted:
-        return []
-    leaving = [host for host in running if host.name not in cluster.listed.control_plane]
-    return leaving if len(leaving) < len(running) else []
 
 
 def _must_run_api_servers(masters: Sequence[Setup]) -> None:

@@ -21,6 +21,7 @@ from scaler.gateways.inventory import fenced
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.model import backend_lines, edited_files
+from scaler.plan.catalog.changes import ADD_COMMANDS
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -79,11 +80,11 @@ def inspect(session: Session) -> RunningCluster:
 def use_for_lost_hosts(session: Session, names: Collection[str], group: str) -> None:
     """Let ``session`` work on the hosts that run, if the lost hosts ``names`` were moved from ``group`` to standby."""
     cluster = session.cluster
-    hosts = [host for host in map(cluster.host_named, names) if host in cluster.waiting()]
+    hosts = [host for host in map(cluster.host_named, names) if host and host in cluster.waiting()]
     if cluster.listed or not session.has_api or len(hosts) != len(names):
         return
     running = inspect(session).cluster
-    if any(host in getattr(running, group) for host in hosts):
+    if names_of(hosts) & names_of(getattr(running, group)):
         session.cluster = running
 
 
@@ -112,7 +113,20 @@ def with_groups(listed: Cluster, names: Mapping[str, set[str]]) -> Cluster:
         groups[group] = tuple(host for host in in_order.values() if host.name in names[group])
         active |= names[group]
     standby = tuple(hosts_except(listed.hosts().values(), active))
-    return listed.model_copy(update={**groups, "standby": standby, "listed": listed})
+    cluster = listed.model_copy(update={**groups, "standby": standby, "listed": listed})
+    leaving_balancers = hosts_except(cluster.loadbalancers, names_of(listed.loadbalancers))
+    return cluster.with_hosts(_with_balancer_variables(listed, host) for host in leaving_balancers)
+
+
+def _with_balancer_variables(listed: Cluster, host: Host) -> Host:
+    """Return ``host`` with the variables that it lost with its group: new backends or peers rewrite its files."""
+    if not listed.loadbalancers:
+        return host
+    first, *others = listed.loadbalancers
+    shared = {name: value for name, value in first.variables.items() if name.startswith(("haproxy_", "nginx_"))}
+    for other in others:
+        shared = {name: value for name, value in shared.items() if other.variables.get(name) == value}
+    return host.model_copy(update={"variables": shared | listed.variables_of(host)}) if shared else host
 
 
 def groups_changed_by(plan: Plan, host: Host, *, has_stacked_etcd: bool) -> set[str]:
@@ -226,7 +240,7 @@ class _RoleFinder:
                 errors.append(e)
         assumed = names_of(candidates if listed.has_stacked_etcd else listed.etcd)
         # On some adopted clusters, scaler has no access to etcd and changes only workers.
-        if errors and "add-master" not in listed.settings.refused_commands:
+        if errors and ADD_COMMANDS["masters"] not in listed.settings.refused_commands:
             self._unverified |= dict.fromkeys(assumed, f"etcd's members cannot be read: {errors[0].with_hint}")
         return assumed
 
@@ -281,12 +295,24 @@ class _RoleFinder:
         for name, result in run_each(others, self._read_balancer, seconds=_PROBE_SECONDS).items():
             host = self._hosts[name]
             if isinstance(result, ScalerError):
-                serves = is_silent(result) and host.address in peers
+                serves = is_silent(result) and host.address in peers and not self._was_removed(name)
             else:
                 serves = self._serves_endpoint(host, result)
             if serves:
                 balancers.add(name)
         return balancers
+
+    def _was_removed(self, name: str) -> bool:
+        """Return whether the last recorded change of the host ``name`` removed it; Keepalived keeps former peers."""
+        removals = [False]
+        for run in self._runs:
+            if run.plan and run.kind.effect == "membership" and name in run.finished:
+                removals += [run.plan.is_leaving(name)]
+        shared = self._session.shared_journals
+        for journal in shared.stored.values() if shared else ():
+            changes = (*journal.summary.inventory, *journal.summary.balancers)
+            removals += [not change.joins for change in changes if name in change.hosts]
+        return removals[-1]
 
     def _find_stale(self, cluster: Cluster) -> list[str]:
         """Return the load balancers that have missed a change of the masters, unless a run is still changing these."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from scaler.app.change_view import format_count
@@ -64,7 +65,10 @@ def report_result(report: Report, result: CombinedResult, cluster: Cluster, *, p
 
     def show() -> None:
         for _, run in result.runs:
-            outcome.show(run, verbose=report.verbose)
+            # Only the last table of control-plane membership is still true.
+            is_outdated = run.measures.get("sets") is not data["measures"].get("sets")
+            measures = {key: value for key, value in run.measures.items() if key != "sets" or not is_outdated}
+            outcome.show(replace(run, measures=measures), verbose=report.verbose)
         if earliest_expiry:
             renewal_notice.show(cluster, earliest_expiry)
         if result.plan.empty and not result.skipped:
@@ -109,8 +113,8 @@ def _error(result: CombinedResult) -> ScalerError | None:
 
 def _next_step(result: CombinedResult) -> str:
     """Return the hint for hosts that were left out, with the way out of each unfinished run that holds one."""
-    other_runs = [run for run in history.summaries(result.plan.cluster) if run.change != result.plan.change]
-    hints = [f"run {run.run} is unfinished: {run.next}" for run in other_runs if result.skipped.keys() & run.hosts]
+    open_runs = history.summaries(result.plan.cluster)
+    hints = [f"run {run.run} is unfinished: {run.next}" for run in open_runs if result.skipped.keys() & run.hosts]
     return "; ".join(["fix the cause, then run the same command again", *hints])
 
 

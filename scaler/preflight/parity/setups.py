@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
 
 
 class FileDigests(Value):
@@ -169,3 +169,11 @@ def is_secret(setting: str, value: JsonValue) -> bool:
     if re.fullmatch(r"true|false|\d{1,4}", text) or (setting.startswith("--") and text.startswith("/")):
         return False
     return bool(_SECRET_NAME.search(setting)) or not (setting.startswith("--") or _PLAIN_VARIABLE.fullmatch(setting))
+
+
+def leaving_hosts(cluster: Cluster, running: Sequence[Host]) -> list[Host]:
+    """Return the ``running`` hosts that were moved to standby, unless all were: apply gives them no new settings."""
+    if cluster.listed is None or cluster.settings.adopted:
+        return []
+    leaving = [host for host in running if host.name not in cluster.listed.control_plane]
+    return leaving if len(leaving) < len(running) else []

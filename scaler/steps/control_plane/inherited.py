@@ -62,7 +62,9 @@ def read_quota(context: StepContext) -> int:
 
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
     """Raise StepError if ``components`` run differently on the new ``host`` than on a running one."""
-    hosts = [host, *_other_running_hosts(context, host, components)]
+    running = _other_running_hosts(context, host, components)
+    leaving = setups.leaving_hosts(context.cluster, running)
+    hosts = [host, *running]
     setups_or_errors = on_each(hosts, lambda member: setups.read(context.ssh, member, components))
     new_setup = setups_or_errors.pop(host.name)
     if isinstance(new_setup, ScalerError):
@@ -71,6 +73,8 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
     other_setups = [result for result in setups_or_errors.values() if not isinstance(result, ScalerError)]
     comparison = _build_comparison(context, [new_setup, *other_setups])
     for other in other_setups:
+        if other.host in leaving:
+            continue
         # With new=True, the new host's certificates also need all names that the others share.
         differences = [str(difference) for difference in comparison.differences(new_setup, other, new=True)]
         if differences:

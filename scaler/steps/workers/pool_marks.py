@@ -24,7 +24,7 @@ def update(context: StepContext, name: str, change: MarksChange) -> None:
         body = context.kube.find(resources.NODES, name)
         if body is None:
             raise StepError(f"the Node {name} was deleted during the run", hint="run the same command again")
-        context.kube.patch(resources.NODES, name, patch_for(body, change))
+        _patch_if_needed(context, body, change)
 
     context.kube.retry_on_conflict(attempt)
 
@@ -42,12 +42,21 @@ def _revert_once(context: StepContext, name: str, change: MarksChange) -> None:
     returning = (change.removed | staying) - staying
     evicting = _evicting_taints(context, name, returning)
     reverse = MarksChange(removed=change.added, added=returning - evicting, new_record=change.old_record)
-    context.kube.patch(resources.NODES, name, patch_for(body, reverse))
+    _patch_if_needed(context, body, reverse)
     for taint in evicting.words:
         context.warn(
             f"{name} does not get the taint {taint} back, since that would evict pods; "
             f"to set it anyway: scaler kubectl -- taint node {name} {taint}"
         )
+
+
+def _patch_if_needed(context: StepContext, body: JsonObject, change: MarksChange) -> None:
+    """Patch the Node ``body``, unless it has ``change`` from a request whose response was lost."""
+    node = Node.model_validate(body)
+    after = change.applied_to(node)
+    has_marks = node.metadata.labels == after.metadata.labels and set(node.spec.taints) == set(after.spec.taints)
+    if not has_marks or node.metadata.annotations.get(ANNOTATION, "") != change.new_record:
+        context.kube.patch(resources.NODES, node.name, patch_for(body, change))
 
 
 def _evicting_taints(context: StepContext, name: str, marks: Marks) -> Marks:

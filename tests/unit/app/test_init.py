@@ -12,6 +12,7 @@ from scaler.app import init, preflight
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
+from scaler.plan.earlier_rounds import EarlierRounds
 from scaler.preflight import NEXT_STEP
 from tests.unit.examples import M1, cluster, facts, host, settings
 
@@ -27,7 +28,12 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
     ssh = SimpleNamespace(run=lambda *_, **__: SshResult(0, here.model_dump_json(), ""))
     known = cluster(workers=(), **groups)
     session = SimpleNamespace(
-        cluster=known, ssh=ssh, installer=choose(known.settings), may_prepare=False, machine_ids={}
+        cluster=known,
+        ssh=ssh,
+        installer=choose(known.settings),
+        may_prepare=False,
+        machine_ids={},
+        earlier_rounds=EarlierRounds(),
     )
     return preflight.warnings_or_raise(init._run_preflight(cast("Session", session), own))
 

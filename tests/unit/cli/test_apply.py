@@ -281,6 +281,16 @@ def test_masters_without_nodes_are_found_on_an_adopted_cluster(life: Life, shape
     assert life.run("apply --check").data["differs"] == ["m2", *new]
 
 
+@pytest.mark.parametrize("shape", ["one master"])
+def test_a_removed_load_balancer_may_be_off_and_stay_a_peer(life: Life) -> None:
+    move(life.cluster, lb1="standby")
+    assert life.run("apply --prune").code == 0
+    life.cluster.lb_hosts.vrrp["lb2"].peers[:] = [life.cluster.host("lb1").address]
+    life.power_off("lb1")
+    life.change_controller()
+    assert life.run("apply --check").code == 0
+
+
 def test_deleted_nodes_are_registered_again(life: Life) -> None:
     life.delete_node("m2")
     life.delete_node("w2")

@@ -119,7 +119,7 @@ def _roll_back(restart: HostRestart, group: ServiceGroup, cause: ScalerError) ->
     name = restart.host.name
     error = catch_error(lambda: files.restore(restart.context, restart.host, group)) or catch_error(restart.verify)
     if error:
-        restart.context.held[name] = "its rollback has failed; the next scaler apply continues"
+        restart.context.held[name] = "its rollback has failed; to continue, run: scaler apply"
         raise StepError(f"{cause.message}\nthe rollback failed too: {error.message}", hint=error.hint) from cause
     return {name: f"{cause.message}\n{name} has its previous files back; {files.ADVICE}"}
 
