@@ -93,7 +93,8 @@ def pull(command: list[str], image: str, log: Path) -> str:
                 assert within(30, lambda: all(line in log.read_text() for line in started)), log.read_text()
                 with grpc.insecure_channel(f"unix://{private}/socket", [("grpc.default_authority", "cri")]) as channel:
                     request = first_field(first_field(image.encode()))
-                    channel.unary_unary("/runtime.v1.ImageService/PullImage")(request, timeout=30)
+                    pull_image: Any = channel.unary_unary("/runtime.v1.ImageService/PullImage")
+                    pull_image(request, timeout=30)
             except grpc.RpcError as error:
                 return str(error)
             finally:

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.gateways.kube import kubeconfig
 from scaler.model.state import STARTUP_TAINT
 from tests.messages import naming
 from tests.unit.cli.commands import invoke_cli
 from tests.unit.cli.pools import change, fleet
 
 if TYPE_CHECKING:
-    from scaler.model.inventory import Host
     from tests.fakes.reboots import FakeReboots
 
 __all__ = ["fleet"]
@@ -41,27 +42,18 @@ def add_device_plugin(fleet: FakeReboots, devices: int) -> None:
     fleet.kube.before_get.append(report)
 
 
-def record_claims(fleet: FakeReboots) -> None:
-    """Let installed workers have their claim, by which a resumed join recognizes them."""
-    programs = fleet.plane.fakes.playbooks.programs
-    install = programs["worker_install.yml"]
-
-    def install_with_claim(host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001
-        fleet.plane.machines[host.name].claim = variables["scaler_claim"]
-        return install(host, variables, check)
-
-    programs["worker_install.yml"] = install_with_claim
-
-
 def test_a_node_stays_cordoned_until_it_has_all_devices(fleet: FakeReboots) -> None:
     declare(fleet, resources={GPU: 8})
-    record_claims(fleet)
     add_device_plugin(fleet, 7)
     code, data = change("add-node", "w6")
     assert (code, data["failed"]) == (9, {"w6": naming("20 s", f"7 of 8 {GPU}", "device plugin")})
     assert fleet.kube.of("Node")["w6"]["spec"]["unschedulable"]
 
     add_device_plugin(fleet, 8)
+    # A resumed join recognizes its host by the claim, which the fake records only for masters.
+    ca = kubeconfig.read(fleet.plane.settings.admin_kubeconfig).ca
+    fleet.plane.machines["w6"].claim = {"node": "w6", "ca": hashlib.sha256(ca).hexdigest()}
+    fleet.plane._inspect(fleet.plane.machines["w6"])
     (run,) = re.findall(r"scaler runs resume (\S+)", data["left"]["w6"])
     resumed = invoke_cli("runs", "resume", run, "--yes")
     assert resumed.exit_code == 0, resumed.output
