@@ -1,4 +1,4 @@
-"""Routine work on the shared cluster: a worker gets a certificate, is repaired, and is replaced."""
+"""Routine work on the shared cluster: a worker gets a certificate and settings, is repaired, and is replaced."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.lab.tools import wait_until, within
+from tests.lab.inventory_edits import move_host, set_variables
 from tests.lab.judge import assert_cluster_works
 from tests.lab.reboots import boots, count_boots, is_ready
 
@@ -25,6 +26,28 @@ def test_the_request_of_a_kubelet_is_approved(cluster: Cluster) -> None:
     assert cluster.scaler("certs", "approve", "--cluster", cluster.where.name).status == 0
     listing = ["ls", "/var/lib/kubelet/pki"]
     assert within(60, lambda: "kubelet-server-current" in cluster.hosts["n1"].exec(listing).out, every=0.5)
+
+
+def test_a_worker_follows_the_settings_of_its_pool(cluster: Cluster) -> None:
+    def has_room_for(pods: str) -> bool:
+        return within(30, lambda: cluster.nodes()["n1"]["status"]["capacity"]["pods"] == pods, every=0.5)
+
+    cluster.have_workers("n1")
+    master = cluster.processes("m1")
+    inventory = {path: path.read_text() for path in (cluster.inventory, cluster.variables)}
+    try:
+        set_variables(cluster, pools={"web": {"labels": {"tier": "web"}, "kubelet_config": {"maxPods": 150}}})
+        move_host(cluster, "n1", "workers", pool="web")
+        cluster.does("apply")
+        assert has_room_for("150")
+        assert cluster.nodes()["n1"]["metadata"]["labels"]["tier"] == "web"
+    finally:
+        for path, text in inventory.items():
+            path.write_text(text)
+    cluster.does("apply")
+    assert has_room_for("110")
+    assert "tier" not in cluster.nodes()["n1"]["metadata"]["labels"]
+    assert cluster.processes("m1") == master
 
 
 def test_a_broken_worker_is_repaired_and_then_replaced(cluster: Cluster) -> None:
