@@ -153,7 +153,7 @@ def test_no_write_is_lost_while_the_control_plane_gets_new_settings(cluster: Clu
     set_variables(
         cluster,
         haproxy_maxconn=390,
-        etcd_extra_args={"snapshot-count": "20000"},
+        etcd_config={"snapshot-count": 20000},
         kube_apiserver_extra_args={"event-ttl": "3h"},
         kube_scheduler_extra_args={"kube-api-burst": "120"},
     )
