@@ -65,7 +65,7 @@ else
 endif
 
 ## make test    the gate: linters, units, clouds on loopback, and each flow on the lab's hosts where a lab can run
-test: PACKAGES += zsh ipmitool iputils-ping
+test: PACKAGES += zsh jq ipmitool iputils-ping
 test: $(BIN)/.installed $(if $(NO_LAB),,packages)
 	@rm -rf $(LINTED)
 	@$(MAKE) --no-print-directory --jobs=2 lint
