@@ -129,5 +129,7 @@ def test_a_cluster_of_the_release_changes_only_on_request(tmp_path: Path) -> Non
     # Without nft, the rules go into iptables.
     cluster.hosts["n2"].exec(["rm", "/usr/sbin/nft"])
     must(cluster, "add-node", "n2")
-    assert (problems(cluster), reserved_cpu(cluster)) == ([], {"m1": 0, "n1": 0, "n2": 200})
+    assert reserved_cpu(cluster) == {"m1": 0, "n1": 0, "n2": 200}
+    # The release has left no record of the settings of m1.
+    assert problems(cluster) == [naming("settings of n1 are older")]
     assert_cluster_works(cluster)
