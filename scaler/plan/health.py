@@ -224,7 +224,9 @@ def _balancers(status: Status, down: Collection[str]) -> Iterator[Problem]:
         )
     if status.vip and not holders and len(known) == len(status.balancers) > 0:
         yield Problem(
-            message=f"no load balancer holds VIP {status.vip}", next="systemctl status keepalived on each load balancer"
+            message=f"no load balancer holds VIP {status.vip}",
+            next="systemctl status keepalived on each load balancer; "
+            "or, if you moved its holder to standby to remove it: scaler apply --prune --plan",
         )
 
 

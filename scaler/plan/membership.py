@@ -122,9 +122,12 @@ def table(
 
 
 def removal_advice(names: Sequence[str], *, on_masters: bool) -> str:
-    """Return the advice for members that only the inventory still has."""
+    """Return the advice for members that only the inventory has: they have left, or are yet to join."""
     command = "remove-master" if on_masters else "remove-etcd"
-    return f"etcd no longer has {_list(names)}; finish the removal: scaler {command} {' '.join(names)} --allow-even"
+    return (
+        f"etcd does not have {_list(names)}; to finish a removal: scaler {command} {' '.join(names)} --allow-even; "
+        "or, to add the hosts that you have listed in the inventory: scaler apply --plan"
+    )
 
 
 def _unique(names: Iterable[str]) -> tuple[str, ...]:

@@ -24,7 +24,7 @@ from tests.lab.judge import assert_cluster_works
 from tests.lab.soak_site import LabSite
 from tests.lab.writing import SELDOM, writing
 from tests.life.advice import Operator, Result, command_line
-from tests.life.commands import lines_of, possible_rows
+from tests.life.commands import lines_of, possible_rows, split_edits
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -68,12 +68,14 @@ class Soak:
         print(f"--- round {self.rounds}")
         site.write(f"round-{self.rounds}")
         event = self._let_something_happen()
-        line, fault = self._draw_line(), next(self._faults)
+        edits, line = split_edits(self._draw_line())
+        fault = next(self._faults)
         if line.startswith("upgrade"):
             site.fall_behind()
         if event == "host" and "--dead" in line.split():
             site.wait_until_loss_is_noticed()
         was_redundant = site.is_redundant()
+        site.editor.edit(*edits)
         # The writer needs one endpoint and one history from its start to its end.
         writes = site.has_vip and not event and not line.startswith(("restore", "set-endpoint"))
         writer = writing(self.cluster.where, f"soak-{secrets.token_hex(3)}", pace=SELDOM) if writes else nullcontext()
@@ -85,6 +87,7 @@ class Soak:
         if written and was_redundant and site.is_redundant():
             assert len(written.figures["failures"]) <= FAULTS[fault], written.figures
         site.must_have_all_writes()
+        site.editor.correct()
         site.restock()
         assert_cluster_works(self.cluster, seconds=180)
         print("# the cluster works")

@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.lab import inventory
+from tests.lab.inventory_edits import move_host
 from tests.lab.relabel import RELABEL, older_patch
 from tests.life.advice import Result, command_line
 from tests.life.commands import host_words
+from tests.life.edits import Editor
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster
@@ -36,6 +38,7 @@ class LabSite:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.name = cluster, cluster.where.name
+        self.editor = Editor(self)
         self.lost: set[str] = set()
         self._vip_endpoint = self._variables()["api_endpoint"]
         self._writes: set[str] = set()
@@ -102,6 +105,20 @@ class LabSite:
             return Result(line, {"exit_code": done.status, "error": {"message": done.err, "hint": ""}})
         assert done.out, f"scaler {line} does not run as printed: {done.err}"
         return Result(line, json.loads(done.out))
+
+    # The inventory.
+
+    def read_variable(self, name: str) -> dict[str, Any]:
+        return dict(self._variables().get(name, {}))
+
+    def write_variable(self, name: str, fields: dict[str, Any]) -> None:
+        print(f"# the inventory gets {name}: {fields}")
+        self.cluster.variables.write_text(yaml.safe_dump(self._variables() | {name: fields}, sort_keys=False))
+
+    def move_host(self, name: str, group: str) -> None:
+        print(f"# the inventory lists {name} under {group}")
+        groups = ["masters", "etcd"] if group == "masters" else [group]
+        move_host(self.cluster, name, *groups)
 
     # Hosts.
 

@@ -1,7 +1,8 @@
 """An operator who knows only what scaler prints after ``next:`` and ``later:``.
 
 Commands are pasted. Of advice in words, the operator understands: wait, repeat the command, add an option, power a host
-on, and start its services. Of several ways the first is taken, and the next one if the same advice is printed again.
+on, start its services, and correct a setting that an error names. Of several ways the first is taken, and the next one
+if the same advice is printed again.
 """
 
 from __future__ import annotations
@@ -9,6 +10,8 @@ from __future__ import annotations
 import re
 from collections import Counter
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+
+from tests.life.edits import Editor, broken_value_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -58,6 +61,8 @@ class Result(NamedTuple):
 
 class Site(Protocol):
     """A cluster, and what an operator can do there."""
+
+    editor: Editor
 
     def run(self, line: str) -> Result:
         """Run a command of scaler, and confirm its plan."""
@@ -120,9 +125,13 @@ class Operator:
                 self._site.restart(name, unit)
             for task in re.split(r"; (?!or |otherwise)", advice):
                 self._run_one(list(self._commands(task)), depth)
-        if not result.code:
-            return
+        if result.code:
+            self._follow_error(result, depth)
+
+    def _follow_error(self, result: Result, depth: int) -> None:
         message, hint = result.error["message"], result.error["hint"]
+        if broken_value_in(message) or "correct the inventory, then" in f"{message} {hint}":
+            self._site.editor.correct()
         option = _OPTION.search(_COMMAND.sub("", hint))
         if self._power_on(message, hint) or self._start_services(message, hint):
             self._run_one([result.line], depth)

@@ -6,6 +6,8 @@ import re
 from itertools import product
 from typing import TYPE_CHECKING, NamedTuple
 
+from tests.life.edits import SETTINGS
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
@@ -14,13 +16,17 @@ if TYPE_CHECKING:
 
 
 class Row(NamedTuple):
-    """A command line, the change of the catalog that it makes, and how often it is drawn."""
+    """A command line, the change of the catalog that it makes, and how often it is drawn.
+
+    Edits of the inventory may stand before the command and a semicolon.
+    """
 
     change: str
     line: str
     weight: int = 1
 
 
+GROUPS = {"worker": "workers", "master": "masters", "member": "etcd", "balancer": "loadbalancers"}
 TABLE = (
     Row("add-node", "add-node {spare_worker}", 2),
     Row("add-node", "add-node {worker}"),
@@ -53,6 +59,15 @@ TABLE = (
     Row("restore", "restore --snapshot {snapshot}", 6),
     Row("restore", "restore --dead-hosts {dead_control_plane}", 4),
     Row("restore", "restore --snapshot {snapshot} --dead-hosts {dead_control_plane}", 4),
+    Row("apply", "apply"),
+    Row("apply", "{service}=new; apply --max-unavailable 2"),
+    Row("apply", "{service}=broken; apply", 2),
+    Row("apply", "etcd=new kube-apiserver=new kubelet=new; apply"),
+    Row("apply", "{service}=new {addition}; apply --allow-even", 2),
+    Row("apply", "{removal}; apply --prune --allow-even"),
+    Row("apply", "{service}=new {addition} {removal}; apply --prune --allow-even", 2),
+    Row("", "{service}=new; apply --check"),
+    Row("", "apply --check"),
     Row("init", "init"),
     Row("rollback", "runs rollback {run}", 5),
     Row("abandon", "runs abandon {run}", 3),
@@ -66,6 +81,12 @@ def lines_of(row: Row, words: Words) -> list[str]:
     names = re.findall(r"\{(\w+)\}", row.line)
     choices = product(*(words[name] for name in names))
     return [row.line.format_map(dict(zip(names, values, strict=True))) for values in choices]
+
+
+def split_edits(line: str) -> tuple[list[str], str]:
+    """Return the edits of the inventory and the command in a line of the table."""
+    edits, _, command = line.rpartition("; ")
+    return edits.split(), command
 
 
 def possible_rows(words: Words) -> list[Row]:
@@ -86,11 +107,14 @@ def host_words(groups: Mapping[str, Sequence[str]], off: Collection[str]) -> dic
         ("member", members, ("e",)),
         ("balancer", groups["loadbalancers"], ("lb",)),
     )
-    words = {}
+    words = {"service": list(SETTINGS), "addition": [], "removal": []}
     for role, names, prefixes in roles:
         words[role] = sorted(names)
         words[f"dead_{role}"] = sorted(name for name in names if name in off)
         words[f"spare_{role}"] = sorted(name for name in groups["standby"] if name.startswith(prefixes))
+        words["addition"] += [f"{name}={GROUPS[role]}" for name in words[f"spare_{role}"]]
+        if len(names) > 1:
+            words["removal"] += [f"{name}=standby" for name in words[role]]
     dead = words["dead_master"] + words["dead_member"]
     words["dead_control_plane"] = [",".join(dead)] if dead else []
     words["node"] = words["master"] + words["worker"]

@@ -40,11 +40,13 @@ class Moment(NamedTuple):
     """A moment of a run: in a step, after some changes of hosts or objects, or else before its end is journaled.
 
     ``step`` is a name, or counts through the plan; with ``critical`` only through its points of no return.
+    The command's first ``runs_before`` runs are left alone.
     """
 
     step: int | str
     changes: int
     critical: bool = False
+    runs_before: int = 0
 
     def position_in(self, names: list[str]) -> int:
         if isinstance(self.step, str):
@@ -172,7 +174,7 @@ class Controller:
         if event.kind == "run-started":
             self.plans[event.run] = event.data
             names = [spec["step"] for spec in event.data["steps"]]
-            if self._moment and names:
+            if self._moment and names and len(self.plans) > self._moment.runs_before:
                 self._steps_ahead = self._moment.position_in(names) + 1
         elif event.kind in {"step-intent", "undo-intent"}:
             self._step, self._changes = event.step, 0

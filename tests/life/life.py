@@ -1,7 +1,7 @@
 """One cluster, what is done to it, and what must hold after each command.
 
 1. No acknowledged write is lost, unless the plan said so.
-2. Exit code 0 means that what was asked for holds.
+2. Exit code 0 means that what was asked for holds; for ``apply`` and its ``--check``, that is the inventory.
 3. Following ``next:`` and ``later:`` as printed leads to a healthy cluster.
 4. ``status`` says "healthy" only if the cluster is.
 """
@@ -22,8 +22,10 @@ from tests.life import truth
 from tests.life.advice import Operator, Result
 from tests.life.commands import host_words
 from tests.life.controller import Controller, Moment
+from tests.life.edits import Editor
 from tests.life.world.cluster import LivingCluster
 from tests.life.world.members import namespaces_in
+from tests.unit.cli.applying import move
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -53,6 +55,7 @@ def living(shape: str = "three masters") -> Iterator[Life]:
 class Life:
     def __init__(self, cluster: LivingCluster, controller: Controller) -> None:
         self.cluster, self.controller = cluster, controller
+        self.editor = Editor(self)
         self.story: list[str] = []
         self.unfinished: list[str] = []
         # The changes of the catalog that have run.
@@ -91,7 +94,7 @@ class Life:
         self.cluster.settle()
         request = self._request.get(line.split()[2], line) if line.startswith("runs resume ") else line
         for run, plan in self.controller.plans.items():
-            self._request = {run: request}
+            self._request = {run: _request_of_round(plan) if request.startswith("apply") else request}
             self.changes.add(plan["change"])
             self._lost.update(plan.get("dead", ()))
             self._may_be_lost |= at_risk | _named_as_lost(plan)
@@ -146,6 +149,20 @@ class Life:
         self.run("unlock --i-checked")
         self.status()
         return [self.run(f"runs abandon {run}") for run in self.unfinished]
+
+    # The inventory.
+
+    def read_variable(self, name: str) -> dict[str, Any]:
+        return dict(self.cluster.role_variables.get("all", {}).get(name, {}))
+
+    def write_variable(self, name: str, fields: dict[str, Any]) -> None:
+        self._tell(f"# the inventory gets {name}: {fields}")
+        self.cluster.role_variables.setdefault("all", {})[name] = fields
+
+    def move_host(self, name: str, group: str) -> None:
+        self._tell(f"# the inventory lists {name} under {group}")
+        is_member = group == "masters" and "e1" not in self.cluster.machines
+        move(self.cluster, **{name: "masters etcd" if is_member else group})
 
     # What happens between commands.
 
@@ -240,6 +257,11 @@ class Life:
             if not self.is_off(name) and database.exists():
                 at_risk -= namespaces_in(database)
         return at_risk
+
+
+def _request_of_round(plan: dict[str, Any]) -> str:
+    """Return the change and the hosts of one round of apply: a resume finishes only that round."""
+    return " ".join([plan["change"], *(host["name"] for host in plan["hosts"])])
 
 
 def _named_as_lost(plan: dict[str, Any]) -> set[str]:

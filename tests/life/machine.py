@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, Phase, Verbosity, assume, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from tests.life.commands import lines_of, possible_rows
+from tests.life.commands import lines_of, possible_rows, split_edits
 from tests.life.controller import Moment
 from tests.life.life import SHAPES, Life, living
 
@@ -42,7 +42,7 @@ def pick(options: Sequence[T], percent: int) -> T:
 
 
 class Choice(NamedTuple):
-    """The positions of a step's row in the table, of its line in that row, and of the host of its fault."""
+    """The positions of a step's row in the table, of its line in that row, and of the host or round of its fault."""
 
     row: int
     line: int
@@ -78,7 +78,12 @@ class ClusterLife(RuleBasedStateMachine):
         self._let_happen(event, choice.host)
         life.wait()
         words = life.words()
-        line = pick(lines_of(pick(possible_rows(words), choice.row), words), choice.line)
+        row = pick(possible_rows(words), choice.row)
+        edits, line = split_edits(pick(lines_of(row, words), choice.line))
+        life.editor.edit(*edits)
+        if "{addition}" in row.line:
+            # Each of these edits has its own round.
+            moment = moment._replace(runs_before=choice.host % len(edits))
         if strike == "kill":
             result = life.kill(line, moment)
         elif strike == "host_dies":

@@ -21,8 +21,8 @@ SEEDS = range(1, 201)
 
 
 def test_each_change_of_a_self_managed_cluster_can_be_drawn() -> None:
-    # An upgrade runs this change itself, if it was killed while the API was down.
-    assert {row.change for row in TABLE if row.change} == HOST_CHANGES.keys() - {"recover-upgrade"}
+    # An upgrade or an apply runs its recovery itself, if it was killed while the API was down.
+    assert {row.change for row in TABLE if row.change} == HOST_CHANGES.keys() - {"recover-upgrade", "recover-apply"}
 
 
 @pytest.mark.sampled(every=40)

@@ -7,6 +7,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from tests.fakes.certificates import certificates_of
+from tests.life.edits import SETTINGS, broken_value_in
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -49,6 +50,10 @@ def unmet(cluster: LivingCluster, line: str, result: Result) -> Iterator[str]:
     verb, _, role = command.partition("-")
     if role in GROUPS:
         found = _membership(cluster, verb, GROUPS[role], [options["name"]] if "name" in options else hosts)
+    elif command == "apply" and hosts:
+        found = _other_settings(cluster, hosts)
+    elif command == "apply" and "plan" not in options:
+        found = _not_applied(cluster, exactly="prune" in options or "check" in options)
     else:
         found = _maintenance(cluster, command, hosts, options)
     # What the command has named as skipped, or as left for later, is not claimed to hold.
@@ -65,6 +70,40 @@ def _membership(cluster: LivingCluster, verb: str, group: str, hosts: list[str])
             yield from _remains(cluster, group, name)
         else:
             yield from _lacks(cluster, group, name)
+
+
+def _not_applied(cluster: LivingCluster, *, exactly: bool) -> Iterator[str]:
+    """Yield how the cluster differs from its inventory; hosts on standby count only if it must match ``exactly``."""
+    groups = cluster.groups()
+    for group in GROUPS.values():
+        for name in groups[group]:
+            yield from (f"{name} is not {what}" for what, holds in _places(cluster, group, name).items() if not holds)
+        for name in groups["standby"] if exactly else ():
+            yield from _remains(cluster, group, name)
+    yield from _other_settings(cluster, cluster.machines)
+
+
+def _other_settings(cluster: LivingCluster, hosts: Collection[str]) -> Iterator[str]:
+    """Yield each service on the listed ones of ``hosts`` that lacks the inventory's settings, now or after a boot."""
+    groups = cluster.groups()
+    hosts_by_service = {
+        "kubelet": groups["masters"] + groups["workers"],
+        "kube-apiserver": groups["masters"],
+        "etcd": groups["etcd"],
+    }
+    for service, setting in SETTINGS.items():
+        wanted = cluster.role_variables.get("all", {}).get(setting.variable, {})
+        for name in sorted(set(hosts_by_service[service]).intersection(hosts)):
+            on_disk = cluster.service_settings.on_disk(name, service)
+            loaded = cluster.service_settings.loaded.get((name, service), "")
+            runs = f"{service}.service" in cluster.machines[name].units
+            if broken_value_in(on_disk):
+                yield f"{service} on {name} does not start with its files"
+            for key, value in wanted.items():
+                if str(value) not in on_disk:
+                    yield f"the files of {service} on {name} lack {key}: {value}"
+                elif runs and str(value) not in loaded:
+                    yield f"{service} on {name} runs without {key}: {value}"
 
 
 def _maintenance(cluster: LivingCluster, command: str, hosts: list[str], options: dict[str, str]) -> Iterator[str]:  # noqa: C901 - one case a command

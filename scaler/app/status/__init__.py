@@ -131,7 +131,7 @@ def _combine(
     ]
     balancers = [_balancer(cluster, b, snapshots, results) for b in queried]
     unknown += [
-        Unknown(what=f"load balancer {b.name}", why=b.why)
+        Unknown(what=f"load balancer {b.name}", why=b.why, next=_unread_balancer_advice(cluster, b.name))
         for b in balancers
         if b.why and not (b.name in snapshots and snapshots[b.name].ssh_error)
     ]
@@ -343,6 +343,13 @@ def _compare_list(cluster: Cluster, found: EtcdList, etcd: EtcdSnapshot) -> Etcd
     refused = command in cluster.settings.refused_commands or down or urls != set(listed.values())
     advice = found.manual_update(urls) if found.obstacle or refused else f"repair it: scaler {command} {host.name}"
     return EtcdListMismatch(message=difference, next=advice, has_healthy_member=found.reaches(urls - down))
+
+
+def _unread_balancer_advice(cluster: Cluster, name: str) -> str:
+    """Return the next step for a listed load balancer that does not answer, although its host does."""
+    if not any(host.name == name for host in cluster.loadbalancers):
+        return ""
+    return f"check its service on {name}; or, if you have listed {name} to add it: scaler apply --plan"
 
 
 def _membership_advice(cluster: Cluster, table: membership.MembershipTable) -> dict[str, str]:

@@ -18,6 +18,7 @@ from tests.fakes.endpoint import CLIENTS, MovingCluster
 from tests.fakes.upgrades import Software, UpgradingCluster
 from tests.life.world.members import Members
 from tests.life.world.nodes import KUBELET, Nodes
+from tests.life.world.settings import ServiceSettings
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -33,6 +34,7 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
     def __init__(self, directory: Path, **shape: Any) -> None:
         super().__init__(directory, **shape)
         self.nodes = Nodes(self)
+        self.service_settings = ServiceSettings(self)
         self._shared_certificate = (self.place("m1") / "shared.crt").read_bytes()
         self._ca_text = (self.settings.pki_dir / "ca.crt").read_text()
         self.kube.add("Namespace", "site")
@@ -173,6 +175,9 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
             shutil.rmtree(self.place(name))
 
     def _install(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
+        # The files come before the services start.
+        playbook = "master_install.yml" if self.adds_to == "masters" else "etcd_install.yml"
+        self.files_on_hosts._follow_playbook(playbook, host.name)
         if variables["etcd_wanted"]:
             self._add_components(host, MEMBER, variables)
         if self.adds_to == "masters":
@@ -180,7 +185,8 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
             shutil.copy(f"{variables['kube_apiserver_pki']}/apiserver.crt", self.place(host.name))
         return super()._install(host, variables, check)
 
-    def _joined(self, _playbook: str, name: str) -> None:
+    def _joined(self, playbook: str, name: str) -> None:
+        self.files_on_hosts._follow_playbook(playbook, name)
         machine, placed = self.machines[name], self.fakes.playbooks.hosts[name]
         bootstrap = placed.files["kubelet_bootstrap_kubeconfig"]
         (server,) = re.findall(r"https://[\d.:]+", bootstrap)
@@ -216,9 +222,13 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
     # Units.
 
     def _start(self, machine: Machine, unit: str, *, changed: bool) -> str:
-        """Start a unit with the binary and the certificates that are installed now."""
+        """Start a unit with the binary, the settings and the certificates that are installed now."""
         name, component = machine.host.name, unit.removesuffix(".service")
         was_running = unit in machine.units
+        starts = not was_running or (changed and unit == APISERVER)
+        if starts and (failure := self.service_settings.load(name, component)):
+            self._stop(machine, unit)
+            return failure
         failure = super()._start(machine, unit, changed=changed)
         if failure or was_running or name not in self.software:
             return failure
