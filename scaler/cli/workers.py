@@ -119,10 +119,10 @@ def add_node(
 def _require_hosts(hosts: Sequence[str], pool: str) -> None:
     """Refuse add-node on a self-managed cluster if it has no hosts."""
     if not hosts:
-        size = f"--pool {shlex.quote(pool)} --to +1" if pool else "--workers +1"
+        command = f"scaler scale --pool {shlex.quote(pool)} --to +1" if pool else "scaler scale --workers +1"
         raise InputError(
             "name the hosts that become workers of this self-managed cluster",
-            hint=f"scaler add-node HOST; or take any host on standby: scaler scale {size}",
+            hint=f"scaler add-node HOST; or take any host on standby: {command}",
         )
 
 

@@ -179,6 +179,7 @@ CODES = {
     errors.StillGoingError: (21, "still-going"),
     errors.BusyError: (30, "busy"),
     errors.NotNowError: (31, "not-now"),
+    errors.DiffersError: (32, "differs"),
 }
 
 

@@ -36,13 +36,14 @@ def logins_file(config_text: str, registries: Mapping[str, Any]) -> str:
     config = tomllib.loads(config_text)
     if config["version"] >= containerd_config.SPLIT_VERSION:
         _, plugin = containerd_config.IMAGES
-        settings: dict[str, Any] = {"registry": {}}
+        settings: dict[str, Any] = {}
     else:
         # In containerd 1, an imported file replaces all settings of a plugin.
         _, plugin = containerd_config.CRI
         settings = config["plugins"][plugin]
     logins = encode_logins(registries)
-    settings["registry"]["configs"] = {server: {"auth": {"auth": login}} for server, login in logins.items()}
+    registry = settings.setdefault("registry", {})
+    registry["configs"] = {server: {"auth": {"auth": login}} for server, login in logins.items()}
     return _as_toml({"version": config["version"], "plugins": {plugin: settings}})
 
 

@@ -64,7 +64,7 @@ def test_usage_shows_which_arguments_are_optional_and_repeat() -> None:
 @pytest.mark.parametrize(
     ("path", "kind", "options"),
     [
-        ("add-node", "Managed", {"pool", "count", "autoscaler", "rollback", "verify"}),
+        ("add-node", "Managed", {"count", "autoscaler", "rollback", "verify"}),
         ("remove-node", "Managed", {"autoscaler"}),
         ("remove-node", "Self-managed", {"dead", "keep-binaries"}),
         ("scale", "Managed", {"autoscaler", "rollback", "verify", "provider-picks", "min", "max"}),
