@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.lab import lab
+from scaler.lab.layout import Lab
 from scaler.lab.tools import within
 from tests.lab.conftest import Cluster, create_hosts, keep_labs
 from tests.lab.controllers import LEASE_SECONDS
@@ -52,7 +53,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     if not keep_labs():
         lab.down(NAME)
     try:
-        cluster = create_hosts(NAME, tmp_path_factory.mktemp("state"), "--masters", "3", "--workers", "3")
+        cluster = create_hosts(NAME, Lab(NAME).root / "state", "--masters", "3", "--workers", "3")
         if not cluster.processes("m1"):
             release = extract(RELEASE, tmp_path_factory.mktemp(RELEASE))
             for argv in (["init"], ["add-node", "n1", "n2"]):
@@ -77,7 +78,7 @@ def comparable_files(cluster: Cluster, name: str) -> dict[str, list[str]]:
     """Return the lines of a host's files, without its credentials, its name, addresses, and etcd's first members."""
     files = {}
     for path, text in json.loads(cluster.hosts[name].exec(["python3", "-c", INSTALLED_FILES]).out).items():
-        if not path.endswith((".crt", ".key", "kubeconfig")):
+        if "-----BEGIN" not in text and "kind: Config" not in text:
             neutral = re.sub(rf"\b{name}\b|\b10\.\d+\.\d+\.\d+", "HOST", text)
             files[path] = [line for line in neutral.splitlines() if not re.search("(?i)initial.cluster", line)]
     return files
