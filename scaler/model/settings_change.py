@@ -32,12 +32,19 @@ class HostChange(Value):
     restarts: dict[ServiceGroup, tuple[str, ...]] = Field(default={})
     # The groups whose new settings an earlier run has written, but not verified.
     unfinished: tuple[ServiceGroup, ...] = ()
+    # The groups that are down. They change first, and do not stop the run.
+    unhealthy: tuple[ServiceGroup, ...] = ()
     # The variables of the roles that the host's installation chose, like its pod CIDR.
     own_variables: dict[str, JsonValue] = Field(default={})
     # Why the node is drained; empty if its pods can keep running.
     drain_reason: str = ""
     # Files with the kubelet's state that it would refuse with the new settings, or after a rollback.
     stale_state_files: tuple[str, ...] = ()
+
+    @property
+    def rolling(self) -> list[ServiceGroup]:
+        """The groups that change in their turn, and must work afterwards."""
+        return [group for group in self.restarts if group not in self.unhealthy]
 
 
 class SettingsChange(Value):

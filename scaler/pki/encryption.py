@@ -65,16 +65,23 @@ class EncryptionConfiguration(ApiObject):
 
     def lacking_keys(self, other: EncryptionConfiguration, *, only_first: bool = False) -> list[str]:
         """Describe the keys of ``other`` that this one lacks; ``only_first`` are those that it writes with."""
-        resources: set[str] = set()
-        for rule in (*self.rules, *other.rules):
-            resources.update(rule.resources)
         lacking = []
-        for resource in sorted(resources):
+        for resource in self._resources_with(other):
             keys = other.keys_for(resource)
             for title, secret in keys[:1] if only_first else keys:
                 if (title, secret) not in self.keys_for(resource):
                     lacking.append(f"{title} for {resource}")
         return lacking
+
+    def writes_like(self, other: EncryptionConfiguration) -> bool:
+        """Return whether both write each resource with the same key."""
+        return all(self.keys_for(name)[0] == other.keys_for(name)[0] for name in self._resources_with(other))
+
+    def _resources_with(self, other: EncryptionConfiguration) -> list[str]:
+        resources: set[str] = set()
+        for rule in (*self.rules, *other.rules):
+            resources.update(rule.resources)
+        return sorted(resources)
 
     def keys_for(self, resource: str) -> list[tuple[str, bytes]]:
         """Return the title and the secret of each key that reads ``resource``; the first one also writes it."""

@@ -79,7 +79,7 @@ def host_plans() -> dict[str, Plan]:
         "remove-loadbalancer m2": load_balancers.removal(with_vip, _hosts("m2"), dead=False, sets_peers=True),
         "reboot w1 m2 --run COMMAND": _reboot(large, "w1 m2"),
         "upgrade --to VERSION --with etcd=VERSION": _upgrade(cluster()),
-        "apply, the round for settings": _apply_settings(small),
+        "apply, the round for settings, with w2 NotReady": _apply_settings(small),
         "restore --dead-hosts m2,m3": _restore(large, "survivor", "m1"),
         "restore --snapshot FILE --dead-hosts m1,m2,m3": _restore(with_vip, "snapshot", "m4"),
         "defrag": defrag.plan(large, databases, full=False),
@@ -122,10 +122,13 @@ def _upgrade(before: Cluster) -> Plan:
 
 def _apply_settings(before: Cluster) -> Plan:
     master = HostChange(restarts=dict.fromkeys(new_settings.CONTROL_PLANE_STEPS, ()))
-    change = SettingsChange(hosts={"m1": master, "w1": HostChange(restarts={"node": ()})})
+    not_ready = HostChange(restarts={"node": ()}, unhealthy=("node",))
+    change = SettingsChange(hosts={"m1": master, "w1": HostChange(restarts={"node": ()}), "w2": not_ready})
     work = new_settings.NodeWork(drained={"w1"}, configured={"w1"}, labelled={"w1"}, uncordoned={"w1"})
-    steps = new_settings.steps(before, ["m1", "w1"], change, [["w1"]], work)
-    return Plan(change="apply", cluster="prod", hosts=_hosts("m1 w1"), steps=steps, adds_to="", settings_change=change)
+    steps = new_settings.steps(before, list(change.hosts), change, [["w1"]], work)
+    return Plan(
+        change="apply", cluster="prod", hosts=_hosts("m1 w1 w2"), steps=steps, adds_to="", settings_change=change
+    )
 
 
 def _remove_nodes(names: str) -> Plan:

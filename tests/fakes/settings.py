@@ -255,7 +255,7 @@ class FilesOnHosts:
     def _restore(self, name: str, group: str) -> dict[str, Any]:
         kept = self.kept[name].get(group, KeptFiles())
         if not kept.may_be_in_use:
-            return {}
+            return {"untouched": True}
         self._files[name] |= {path: file for path, file in kept.files.items() if file}
         return self._activate(name, group, deleted=[path for path, file in kept.files.items() if file is None])
 

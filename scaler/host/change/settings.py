@@ -2,7 +2,8 @@
 
 The order is: ``keep``, the playbook that writes the files, ``activate``, the restarts, and ``forget``.
 The record of a group outlives a killed run, and the next run adds to it. So a restore leads back to the last settings
-that worked, and each unit that may have read other settings is restarted.
+that worked, and each unit that may have read other settings is restarted. It never leads back behind a later
+command of scaler, since the kept files may have a former endpoint, member or flag.
 """
 
 import contextlib
@@ -28,6 +29,7 @@ from scaler.host.read.records import (
 from scaler.host.read.units import is_active
 
 SYSCTLS = "/proc/sys"
+_KUBELET = "kubelet.service"
 _SYSCTL_NAME = re.compile(r"(?m)^-?(\w[\w./-]*) *=")
 _UNIT_FILE = re.compile(r"/etc/systemd/system/([^/]+\.service)$")
 # These apply a new configuration without closing their connections.
@@ -59,6 +61,8 @@ class _KeptGroup:
     def keep(self, path: str) -> None:
         """Make the present state of ``path`` the one that a restore leads back to."""
         kept_files.create_directory(self.directory)
+        if not os.path.isfile(path):
+            files.remove(copy_of(path, self.directory))
         entry = kept_files.keep_file(path, self.directory, files.copy, self.records)
         # "digests" are those of the kept version, and of each version that scaler has written since.
         kept = {"written": entry, "digests": [digest(path)]}
@@ -69,6 +73,28 @@ class _KeptGroup:
 
     def is_changed_by_others(self, path: str) -> bool:
         return os.path.isfile(path) and digest(path) not in self.record["files"][path]["digests"]
+
+    def follow_later_commands(self) -> None:
+        """If another command has replaced a file or a program, keep all files as they are: they belong together."""
+        entries = written_entries(self.records)
+
+        def is_rewritten(path: str) -> bool:
+            entry = entries.get(path, {})
+            return self.is_changed_by_others(path) and digest(path) in (entry.get("sha256"), entry.get("merged"))
+
+        is_upgraded = any(digest(path) != kept for path, kept in self.record.get("programs", {}).items())
+        if not is_upgraded and not any(map(is_rewritten, self.record["files"])):
+            return
+        for path in list(self.record["files"]):
+            self.keep(path)
+        self.record.update(programs=self.programs(), sysctls={}, superseded=True)
+        self.store()
+
+    def programs(self) -> Dict[str, str]:
+        """Return the digest of the program of each unit, by its path."""
+        units = self.record["units"]
+        paths = listed_files(self.records).keys() - self.record["files"].keys()
+        return {path: digest(path) for path in paths if os.path.basename(path) + ".service" in units}
 
     def is_edited(self, path: str) -> bool:
         is_installed = os.path.isfile(path) and path in listed_files(self.records)
@@ -127,9 +153,13 @@ class _KeptGroup:
         systemctl("daemon-reload")
         if self.record["state_files"]:
             # A running kubelet would write its state again.
-            run_job("stop", "kubelet.service")
+            run_job("stop", _KUBELET)
             for path in self.record["state_files"]:
                 files.remove(path)
+        # With Requires=, the kubelet stops if containerd fails, and does not start again with it.
+        may_have_stopped = self.record["state_files"] or "containerd.service" in units
+        if may_have_stopped and _KUBELET not in units and not is_active(_KUBELET):
+            units = [*units, _KUBELET]
         reloadable = units if self.record["group"] == "loadbalancer" else _RELOADED_NODE_UNITS
         # Only a restart applies a changed unit file.
         changed_names = {os.path.basename(path) for path in self.record["files"]}
@@ -149,9 +179,10 @@ def keep(group: str, digests: Dict[str, str], units: List[str], state_files: Lis
     kept = _KeptGroup(group, records)
     if not kept.receipt:
         raise SystemExit("scaler has no receipt for its " + group)
+    kept.follow_later_commands()
     kept_paths = list(kept.record["files"])
     for path in {*kept_paths, *digests}:
-        # Since a killed run, a person or another command may have changed the file. A restore must not undo that.
+        # Since a killed run, a person may have changed the file. A restore must not undo that.
         if path not in kept_paths or kept.is_changed_by_others(path):
             kept.keep(path)
     for path, new_digest in digests.items():
@@ -163,6 +194,7 @@ def keep(group: str, digests: Dict[str, str], units: List[str], state_files: Lis
         ]
     kept.record["units"] = list(dict.fromkeys([*units, *kept.record["units"]]))
     kept.record["state_files"] = sorted({*state_files, *kept.record["state_files"]})
+    kept.record["programs"] = kept.programs()
     kept.store()
     return {"receipt": kept.receipt}
 
@@ -173,10 +205,7 @@ def activate(group: str, deleted: List[str], records: str = RECORDS) -> Json:
     saved = {path: kept.save(path) for path in deleted if kept.is_edited(path)}
     for path in deleted:
         kept.delete(path)
-    entries = written_entries(records)
-    for path, kept_file in kept.record["files"].items():
-        # The playbook may have put the path of this host's Python into the file.
-        kept_file["digests"].append(entries.get(path, {}).get("sha256", ""))
+    for path in kept.record["files"]:
         if "/sysctl.d/" in path:
             kept.record["sysctls"] = {**_read_sysctls(path), **kept.record["sysctls"]}
     kept.record["activated"] = True
@@ -199,6 +228,7 @@ def _read_sysctls(configuration: str) -> Dict[str, str]:
 def restore(group: str, records: str = RECORDS) -> Json:
     """Put the kept files back, and prepare the restarts; ``saved`` has a copy of each file that others have changed."""
     kept = _KeptGroup(group, records)
+    kept.follow_later_commands()
     paths = kept.record["files"]
     has_new_files = any(digest(path) != digest(copy_of(path, kept.directory)) for path in paths)
     saved = {path: kept.save(path) for path in paths if kept.is_changed_by_others(path)}
@@ -210,12 +240,12 @@ def restore(group: str, records: str = RECORDS) -> Json:
             with contextlib.suppress(OSError), open(path, "w") as file:
                 file.write(value)
     if not (has_new_files or kept.record.get("activated")):
-        return {}
+        return {"untouched": True}
     # A unit that did not run before need not run now.
+    restarts = kept.prepare_restarts([unit for unit in kept.record["units"] if unit not in kept.record["idle_units"]])
     for unit in kept.record["idle_units"]:
         run_job("try-restart --no-block", unit)
-    units = [unit for unit in kept.record["units"] if unit not in kept.record["idle_units"]]
-    return {**kept.prepare_restarts(units), "saved": saved}
+    return {**restarts, "saved": saved, "superseded": kept.record.get("superseded", False)}
 
 
 def forget(group: str, records: str = RECORDS) -> Json:

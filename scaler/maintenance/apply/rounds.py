@@ -12,6 +12,7 @@ from scaler.errors import GuardError, PartialError, ScalerError
 from scaler.gateways import inventory
 from scaler.maintenance.apply.inventory import read_differences, settings_digests
 from scaler.maintenance.apply.planning import RoundPlanner
+from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.summaries import host_list, shown
 from scaler.plan.recipes.prepare_hosts import planned_preparations
 from scaler.steps.control_plane.move_endpoint import with_endpoint
@@ -123,6 +124,7 @@ class Applier:
             if not current.plan.empty:
                 outcome = self.change.run_round(current.session, current.plan, committer)
                 result.runs.append((current.plan, outcome))
+                result.skipped |= still_unhealthy(current.plan, outcome)
             self._follow(current)
 
     def _plan_again(self, planner: RoundPlanner, confirmed: PlannedRound) -> PlannedRound:

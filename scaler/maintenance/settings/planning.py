@@ -15,6 +15,7 @@ from scaler.maintenance.reboot import workloads
 from scaler.maintenance.reboot.checks import why_not_joined
 from scaler.maintenance.settings import checks, recipe
 from scaler.maintenance.settings.compare.hosts import HostComparison, compare_hosts
+from scaler.maintenance.settings.steps import unhealthy
 from scaler.maintenance.settings.steps.files import settings_in
 from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 from scaler.plan import pool_marks
@@ -107,12 +108,13 @@ class _Planner:
 
     def _begun(self, tag: Tag) -> set[str]:
         """Return the hosts on which an unfinished rollout has begun a step with ``tag``."""
-        names = set()
-        for name in self._available():
-            for run in self._earlier_runs(name):
-                if any(has_tag(step, tag) for step in run.begun.get(name, ())):
-                    names.add(name)
-        return names
+        return {name for name in self._available() if self._has_begun(name, tag)}
+
+    def _has_begun(self, name: str, *tags: Tag) -> bool:
+        steps: list[str] = []
+        for run in self._earlier_runs(name):
+            steps += run.begun.get(name, ())
+        return any(has_tag(step, *tags) for step in steps)
 
     def _resumed_run(self) -> str:
         """Return the last unfinished rollout, unless this plan leaves out a host that it has changed."""
@@ -138,7 +140,7 @@ class _Planner:
             elif node and (why := why_not_joined(node, result.machine_id)):
                 self._leave_out(host.name, why)
             else:
-                comparisons[host.name] = result
+                comparisons[host.name] = result._replace(change=self._with_unhealthy(host.name, result.change))
 
         order = list(comparisons)
         if any("loadbalancer" in comparison.change.restarts for comparison in comparisons.values()):
@@ -151,13 +153,32 @@ class _Planner:
         for name in order:
             self._add_comparison(name, comparisons[name], unsafe_restarts)
         self.warnings += checks.inspect_restarts(self.context, self.changes)
-        self.warnings += checks.dns_warnings(self.session)
+
+    def _with_unhealthy(self, name: str, change: HostChange) -> HostChange:
+        down = tuple(group for group in unhealthy.GROUPS if self._is_unhealthy(name, change, group))
+        unfinished = tuple(group for group in change.unfinished if group not in down)
+        return change.model_copy(update={"unhealthy": down, "unfinished": unfinished})
+
+    def _is_unhealthy(self, name: str, change: HostChange, group: ServiceGroup) -> bool:
+        """Return whether a ``group`` that changes is down, and not because a rollout has taken it out of service."""
+        if group not in change.restarts:
+            return False
+        if group == "node":
+            node = self.state.node(name)
+            is_in_rollout = self._has_begun(name, "cordons-for-maintenance", "configures-node")
+            return node is not None and not node.ready and not is_in_rollout
+        was_down_before = self._has_begun(name, "configures-unhealthy") and not self._has_begun(
+            name, "disables-backend"
+        )
+        if change.unfinished and not was_down_before:
+            return False
+        return bool(unhealthy.why_down(self.context, self.hosts[name], group))
 
     def _add_comparison(self, name: str, comparison: HostComparison, unsafe_restarts: dict[str, str]) -> None:
         change = comparison.change
         self.warnings += [f"{name}: {warning}" for warning in comparison.warnings]
         reasons = list(comparison.conflicts)
-        for group in comparison.change.restarts:
+        for group in comparison.change.rolling:
             # An unfinished change may be the cause of a fault. Any other fault would fail the verification.
             fault = "" if change.unfinished else self._fault_of(name, group)
             if reason := fault or unsafe_restarts.get(group):
@@ -191,7 +212,8 @@ class _Planner:
             if name not in self.hosts or name in self.unavailable:
                 continue
             # The pods of a node that is not Ready do not terminate, so it cannot be drained.
-            if change.evicts_pods and not self._was_changed_earlier(name) and (fault := self._fault_of(name, "node")):
+            is_in_rollout = self._has_begun(name, "cordons-for-maintenance", "configures-node")
+            if change.evicts_pods and not is_in_rollout and (fault := self._fault_of(name, "node")):
                 self.skipped[name] = fault
             else:
                 self.marks[name] = change
@@ -204,7 +226,7 @@ class _Planner:
 
     def _node_work(self) -> recipe.NodeWork:
         """Return what each node gets. It gets the steps of an unfinished rollout again, so that they can be undone."""
-        configured = {name for name, change in self.changes.items() if "node" in change.restarts}
+        configured = {name for name, change in self.changes.items() if "node" in change.rolling}
         drained = {name for name in configured if self.changes[name].drain_reason}
         drained |= {name for name, change in self.marks.items() if change.evicts_pods}
         cordoned = self._begun("cordons-for-maintenance")
@@ -254,7 +276,7 @@ class _Planner:
         drains = [spec.hosts for spec in steps if spec.has("drains")]
         if drains and not begun:
             # The check follows the control plane, which an earlier run may have left without a service.
-            position = len(recipe.control_plane_turns(self.changes))
+            position = len(recipe.steps_before_nodes(self.changes))
             steps = (*steps[:position], *pod_start_steps(drains[0], forecast.pods), *steps[position:])
         skipped_warnings = [f"{name} is skipped: {reason}" for name, reason in self.skipped.items()]
         plan = Plan(

@@ -1,6 +1,6 @@
 """Roll out the settings of the inventory.
 
-    each load balancer → each etcd member → each API server → each master's controllers
+    services that are down → each load balancer → each etcd member → each API server → each master's controllers
     → the node of each master → one worker for each distinct change → the other workers in batches
 
 A node is [cordoned, drained,] configured, smoke tested, labelled [and uncordoned]. It keeps its previous files until
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from scaler.model.settings_change import HostChange, ServiceGroup, SettingsChange
 
 CHANGE = "apply"
+UNHEALTHY_STEP = "unhealthy_configured"
 CONTROL_PLANE_STEPS: dict[ServiceGroup, str] = {
     "loadbalancer": "balancer_configured",
     "etcd": "member_configured",
@@ -47,9 +48,19 @@ def control_plane_turns(changes: Mapping[str, HostChange]) -> list[tuple[str, Se
         for name, change in changes.items():
             if group in change.unfinished:
                 unfinished.append((name, group))
-            elif group in change.restarts:
+            elif group in change.rolling:
                 others.append((name, group))
     return unfinished + others
+
+
+def steps_before_nodes(changes: Mapping[str, HostChange]) -> list[StepSpec]:
+    """Return the steps for the services that are down, and for the control plane."""
+    specs = list(together([name for name, change in changes.items() if change.unhealthy], UNHEALTHY_STEP))
+    resumed: list[StepSpec] = []
+    for name, group in control_plane_turns(changes):
+        part = resumed if group in changes[name].unfinished else specs
+        part.extend(together([name], CONTROL_PLANE_STEPS[group]))
+    return resumed + specs
 
 
 def node_batches(
@@ -81,9 +92,7 @@ def steps(
     cluster: Cluster, names: Sequence[str], change: SettingsChange, batches: Sequence[Sequence[str]], work: NodeWork
 ) -> tuple[StepSpec, ...]:
     """Return all steps for the hosts ``names``; those in no batch need at most new labels, taints and annotations."""
-    specs: list[StepSpec] = []
-    for name, group in control_plane_turns(change.hosts):
-        specs += together([name], CONTROL_PLANE_STEPS[group])
+    specs = steps_before_nodes(change.hosts)
     in_batches = set[str]().union(*batches)
     others = [name for name in names if name not in in_batches]
     # New labels and taints may make room for evicted pods. Without a drain, they wait until all else has succeeded.

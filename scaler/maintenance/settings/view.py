@@ -61,6 +61,9 @@ class SettingsView(ChangeView):
         lines = []
         node_steps: list[StepSpec] = []
         for step, specs in groupby(self.plan.steps, lambda spec: spec.step):
+            if step == recipe.UNHEALTHY_STEP:
+                lines += [f"{self.format_hosts(spec.hosts)}: {self.plan.kind.words_for(step)}" for spec in specs]
+                continue
             if step not in recipe.CONTROL_PLANE_STEPS.values():
                 node_steps += specs
                 continue
@@ -109,8 +112,10 @@ class SettingsView(ChangeView):
     def result_data(self, outcome: Outcome | None) -> dict[str, Any]:
         """Return the hosts that got more than an annotation, and the skipped hosts with their reasons."""
         succeeded = set(outcome.succeeded) if outcome else set()
+        unhealthy = still_unhealthy(self.plan, outcome) if outcome else {}
+        succeeded -= unhealthy.keys()
         configured = [host.name for host in self.listed_hosts() if host.name in succeeded]
-        return {"configured": configured, "skipped": self.plan.skipped}
+        return {"configured": configured, "skipped": self.plan.skipped | unhealthy}
 
 
 class SettingsRecoveryView(ChangeView):
@@ -135,6 +140,11 @@ class SettingsRecoveryView(ChangeView):
     def rollback(self) -> str:
         """Return that no step is undone."""
         return NO_ROLLBACK
+
+
+def still_unhealthy(plan: Plan, outcome: Outcome) -> dict[str, str]:
+    """Return the hosts that were down before the run, and that it has not brought up to date, with the reasons."""
+    return {name: outcome.later[name] for name in plan.hosts_of("configures-unhealthy") if name in outcome.later}
 
 
 def _service_names(units: Iterable[str]) -> str:

@@ -328,6 +328,7 @@ HOST_CHANGES = {
         rollback_by=None,
         fields={"drain", "seen", "settings_change", "candidates"},
         steps={
+            "unhealthy_configured",
             "balancer_configured",
             "member_configured",
             "apiserver_configured",

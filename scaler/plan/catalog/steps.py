@@ -23,6 +23,7 @@ Tag = Literal[
     "reboots",
     "upgrades-node",
     "configures-node",
+    "configures-unhealthy",
     "sets-marks",
     "resets",
     "powers-on",
@@ -438,6 +439,12 @@ STEPS = {
         "maintenance.upgrade.steps.nodes:UPGRADE_NODE", "Upgrade nodes", "upgrade the node", {"upgrades-node"}
     ),
     "upgrade_finished": StepEntry("maintenance.upgrade.steps.files:FINISH_UPGRADE", "Upgrade nodes", ""),
+    "unhealthy_configured": StepEntry(
+        "maintenance.settings.steps.unhealthy:CONFIGURE_UNHEALTHY_HOSTS",
+        "Configure",
+        "configure the services that are down, without a drain",
+        {"configures-unhealthy"},
+    ),
     "balancer_configured": StepEntry(
         "maintenance.settings.steps.control_plane:CONFIGURE_BALANCER", "Configure", "configure the load balancer"
     ),

@@ -191,7 +191,7 @@ def test_workers_with_a_fault_are_named_and_follow_later(build: Build) -> None:
     cluster.power_off("w1")
     cluster.reboots.set_ready("w2", "False")
     assert failure() == naming("w1", "w2", "not Ready")
-    assert_settled(cluster, "m1", "w3")
+    assert_settled(cluster, "m1", "w2", "w3")
     cluster.power_on("w1")
     cluster.reboots.set_ready("w2", "True")
     apply()
@@ -247,6 +247,7 @@ def test_the_plan_says_that_coredns_differs(build: Build) -> None:
     assert "CoreDNS" not in printed_plan()
     change_settings(cluster, coredns_image="coredns:1.12.0", coredns_forward="127.0.0.9")
     assert printed_plan() == naming("coredns=coredns:1.12.0", "coredns_forward")
+    assert printed_plan().count("set image") == 1
 
 
 @pytest.mark.parametrize("again", [("apply",), ("runs", "resume")])
@@ -320,7 +321,7 @@ def test_the_last_ready_api_server_is_not_restarted(build: Build) -> None:
     cluster.sick.add(("m2", "kube-apiserver.service"))
     cluster.role_variables["all"] = {**ETCD, **API_SERVER}
     assert failure() == naming("m1", "cannot restart", "m2 is not ready")
-    assert cluster.files_on_hosts.log == ["e1 etcd", "e2 etcd", "e3 etcd"]
+    assert cluster.files_on_hosts.log == ["m2 kube-apiserver", "e1 etcd", "e2 etcd", "e3 etcd"]
 
 
 def test_a_taint_that_evicts_pods_drains_first_or_is_refused(build: Build) -> None:
@@ -351,3 +352,77 @@ def test_settings_last_through_a_join_and_an_upgrade() -> None:
             result = life.run(command)
             assert result.code == 0, result
         assert life.cluster.files_on_hosts.hosts_with("eventBurst: 4321") == {*MASTERS, *WORKERS, "w4"}
+
+
+def test_a_setting_that_broke_nodes_later_is_reverted_without_a_drain(build: Build) -> None:
+    cluster = build(masters=1)
+    files = cluster.files_on_hosts
+    cluster.role_variables = dict.fromkeys(WORKERS, DRAINING)
+    apply()
+    cordoned = set()
+
+    def follow_settings() -> None:
+        cordoned.update(cluster.reboots.cordoned())
+        cluster.reboots.set_ready("w3", str("w3" not in files.hosts_running(VALUE)))
+
+    follow_settings()
+    files.acted.append(follow_settings)
+    files.log.clear()
+    cluster.role_variables.clear()
+    assert printed_plan() == naming("w3", "without a drain")
+    apply()
+    assert (files.log, cordoned) == (["w3 kubelet", "w1 kubelet", "w2 kubelet"], {"w1", "w2"})
+    assert_settled(cluster)
+    assert not apply()["data"]["changed"]
+
+
+@pytest.mark.parametrize(("variables", "service"), [(API_SERVER, "kube-apiserver"), (ETCD, "etcd")])
+def test_a_setting_that_broke_a_master_later_is_reverted(build: Build, variables: dict[str, Any], service: str) -> None:
+    cluster = build()
+    cluster.role_variables["m3"] = variables
+    apply()
+    cluster.sick.add(("m3", f"{service}.service"))
+    cluster.role_variables.clear()
+    apply()
+    assert_settled(cluster)
+
+
+def test_a_node_that_is_not_ready_keeps_no_fatal_setting_and_is_no_trial(build: Build) -> None:
+    cluster = build(masters=1)
+    cluster.role_variables = dict.fromkeys(WORKERS, KUBELET)
+    cluster.reboots.set_ready("w1", "False")
+    cluster.files_on_hosts.fatal.add(VALUE)
+    apply("--max-unavailable", "3", succeeds=False)
+    assert cluster.files_on_hosts.log == ["w1 kubelet", "w1 kubelet", "w2 kubelet", "w2 kubelet"]
+    assert "w1" not in annotated(cluster)
+    assert_settled(cluster)
+
+
+def test_a_node_that_stays_not_ready_stops_no_other_after_a_kill(build: Build) -> None:
+    cluster = build(masters=1)
+    cluster.role_variables = dict.fromkeys(WORKERS, KUBELET)
+    cluster.reboots.set_ready("w1", "False")
+    kill_after(cluster, "w1 kubelet")
+    assert failure() == naming("w1", "not Ready")
+    assert_settled(cluster, *WORKERS)
+
+
+def test_nodes_that_were_not_written_are_not_restored(build: Build) -> None:
+    cluster = build(masters=1)
+    files = cluster.files_on_hosts
+    cluster.role_variables = dict.fromkeys(WORKERS, KUBELET)
+    files.acted.append(lambda: files.edit("w3", CONFIG, "# by hand"))
+    ended = apply("--max-unavailable", "2", succeeds=False)
+    assert "previous files back, and" not in str(ended)
+    assert files.log == ["w1 kubelet"]
+    assert_settled(cluster, "w1")
+
+
+def test_the_advised_upgrade_runs_with_the_new_version_in_the_inventory() -> None:
+    with living("three masters") as life:
+        variables = life.cluster.variables
+        variables.write_text(variables.read_text().replace(life.cluster.settings.kubernetes_version, "1.27.4"))
+        assert "scaler upgrade --to 1.27.4" in str(life.run("apply"))
+        for command in ("upgrade --to 1.27.4", "apply --check"):
+            result = life.run(command)
+            assert result.code == 0, result

@@ -68,7 +68,7 @@ def test_changed_created_and_deleted_files_are_restored_with_their_records(worke
     assert records.listed_files(worker.records).keys() == {str(worker.config), str(created)}
 
     for _ in range(2):
-        assert worker.call("restore") == {"units": [KUBELET], "reload": [], "saved": {}}
+        assert worker.call("restore") == {"units": [KUBELET], "reload": [], "saved": {}, "superseded": False}
     assert (worker.config.read_text(), worker.config.stat().st_mode & 0o777) == ("old", 0o640)
     assert (worker.mirror.read_text(), created.exists()) == ("mirror", False)
     assert records.load(str(worker.receipt)) == receipt
@@ -100,7 +100,7 @@ def test_a_second_run_keeps_the_first_files_and_finishes_the_first_restarts(work
 
 def test_nothing_restarts_if_nothing_was_written(worker: Worker) -> None:
     worker.keep({worker.config: "refused"})
-    assert worker.call("restore") == {}
+    assert worker.call("restore") == {"untouched": True}
 
 
 def test_an_edit_between_two_runs_stays(worker: Worker) -> None:
@@ -163,6 +163,7 @@ def test_a_unit_that_did_not_run_cannot_fail_the_rollback(worker: Worker) -> Non
     worker.keep({}, units=("typo.service", KUBELET))
     assert worker.call("activate", deleted=[])["units"] == ["typo.service", KUBELET]
     assert worker.call("restore")["units"] == [KUBELET]
+    assert worker.calls()[-2:] == ["daemon-reload", "try-restart --no-block typo.service"]
 
 
 def test_an_edited_file_is_saved_before_its_deletion(worker: Worker) -> None:
@@ -172,3 +173,30 @@ def test_an_edited_file_is_saved_before_its_deletion(worker: Worker) -> None:
     copy = worker.call("activate", deleted=[str(worker.config)])["saved"][str(worker.config)]
     worker.call("forget")
     assert (worker.config.exists(), (worker.root / copy).read_text()) == (False, "by hand")
+
+
+@pytest.mark.parametrize("changed", ["etc/config.yaml", "bin/kubelet"])
+@pytest.mark.parametrize("resumes", [False, True])
+def test_a_restore_does_not_lead_back_behind_a_later_command(worker: Worker, changed: str, *, resumes: bool) -> None:
+    worker.install(worker.write("bin/kubelet"), "old version")
+    created = worker.root / "etc/named-by-config"
+    worker.keep({worker.config: "new", created: "new", worker.mirror: ""})
+    worker.install(worker.config, "new")
+    worker.install(created, "new")
+    worker.call("activate", deleted=[str(worker.mirror)])
+    worker.install(worker.root / changed, "new, after an upgrade")
+    expected = {path: path.read_text() for path in (worker.config, created, worker.mirror)}
+    if resumes:
+        worker.keep({worker.config: "bad"})
+        worker.install(worker.config, "bad")
+    worker.call("activate", deleted=[])
+    result = worker.call("restore")
+    assert {path: path.read_text() for path in expected} == expected
+    assert (result["superseded"], result["saved"]) == (True, {})
+
+
+def test_a_kubelet_that_stopped_with_containerd_is_started_again(worker: Worker) -> None:
+    worker.keep({}, units=("containerd.service",))
+    assert worker.call("activate", deleted=[])["units"] == ["containerd.service"]
+    worker.stand_in("systemctl", "*kubelet.service) exit 3;;")
+    assert worker.call("restore")["units"] == ["containerd.service", KUBELET]

@@ -95,14 +95,24 @@ def unsafe_encryption(files: HostFiles, masters: Sequence[HostFiles]) -> Iterato
             "keep every provider and key, with its secret, behind the new ones",
         )
         return
+    is_in_use = False
     for master in masters:
         present = _encryption(master, master.old_texts)
+        is_in_use |= present is not None and present.writes_like(new)
         if present and (unknown := present.lacking_keys(new, only_first=True)):
             yield SettingsRefusal(
                 f"the API server would write with {', '.join(unknown)}, which {master.host.name} cannot read yet",
                 "add the new key or provider in the second place and run scaler apply; then move it to the first place",
             )
             return
+    # An unfinished API server may still run with its previous keys, or get them back.
+    verified = {master.host.name for master in masters if "apiserver" not in master.installed.unfinished}
+    unverified = [host.name for host in files.cluster.masters if host.name not in verified]
+    if unverified and not is_in_use:
+        yield SettingsRefusal(
+            f"the API server would write with another key, which {', '.join(unverified)} may be unable to read",
+            "keep the new key in the second place until scaler apply has succeeded on all masters",
+        )
 
 
 def _encryption_file(files: HostFiles, texts: Mapping[str, str]) -> tuple[str, str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+import threading
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
@@ -41,6 +42,7 @@ _NEVER_DELETED = re.compile(
     r"|/etc/systemd/system/(etcd|kube-lb|scaler-images)\.service|/etc/kube-lb/.*|/etc/etcd/etcd\.(conf|yaml)"
     rf"|{re.escape(facts.CNI_CONFIGURATION)}"
 )
+_HASHING = threading.Lock()
 _DROP_IN = re.compile(r"/etc/systemd/system/([\w-]+)\.service\.d/.*")
 
 
@@ -189,8 +191,11 @@ class HostFiles:
                 return f"it lacks {', '.join(lacking)}, since only a join copies images; replace the node to get them"
         if found is None or not self._keeps_edit(file.path) or _edit_has_all_changes(file, found):
             return ""
+        before_edit = found.model_copy(update={"text": found.last_text or found.text})
+        changed_lines = ", ".join(_content_lines(file, before_edit, by_hand=not found.last_text))
         return (
-            f"{file.path} was changed by hand, and the inventory changes it too, so {file.role} keeps its files; "
+            f"{file.path} was changed by hand, and the inventory changes it too ({changed_lines}), "
+            f"so {file.role} keeps its files; "
             f"make the change there, or {_overwrite(file.path)}"
         )
 
@@ -348,8 +353,14 @@ def _new_mode(file: RoleFile, found: InstalledFile) -> str:
     return f"{int(file.mode, 8) & (int(found.mode, 8) | 0o7700):04o}"
 
 
-@lru_cache(maxsize=64)
 def _fingerprint(content: bytes, salt: str) -> str:
+    # Hosts are compared in parallel. Without the lock, each thread would miss the cache, and need 16 MiB.
+    with _HASHING:
+        return _slow_hash(content, salt)
+
+
+@lru_cache(maxsize=1024)
+def _slow_hash(content: bytes, salt: str) -> str:
     """Return a hash that is too slow to search passwords with, and too short to confirm one of many."""
     return hashlib.scrypt(content, salt=salt.encode(), n=1 << 14, r=8, p=1, dklen=3).hex()
 

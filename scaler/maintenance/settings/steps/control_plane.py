@@ -117,8 +117,12 @@ def restart_for(context: StepContext, host: Host, group: ServiceGroup, change: H
 def _roll_back(restart: HostRestart, group: ServiceGroup, cause: ScalerError) -> Failures:
     """Restore the previous files, and return ``cause`` as the failure; raises StepError if they do not work."""
     name = restart.host.name
-    error = catch_error(lambda: files.restore(restart.context, restart.host, group)) or catch_error(restart.verify)
-    if error:
+
+    def restore() -> None:
+        files.restore(restart.context, restart.host, group)
+        restart.verify()
+
+    if error := catch_error(restore):
         restart.context.held[name] = "its rollback has failed; to continue, run: scaler apply"
         raise StepError(f"{cause.message}\nthe rollback failed too: {error.message}", hint=error.hint) from cause
     return {name: f"{cause.message}\n{name} has its previous files back; {files.ADVICE}"}

@@ -32,6 +32,8 @@ class _OperationResult(Value):
     units: tuple[str, ...] = ()
     reload: tuple[str, ...] = ()
     saved: dict[str, str] = Field(default={})
+    untouched: bool = False
+    superseded: bool = False
 
 
 def settings_in(plan: Plan) -> SettingsChange:
@@ -75,10 +77,23 @@ def activate(context: StepContext, host: Host, group: ServiceGroup) -> None:
     _restart(context, host, _call(context, host, "activate", group, deleted=deleted))
 
 
-def restore(context: StepContext, host: Host, group: ServiceGroup) -> None:
-    """Put the previous files back, and restart the units that may have read the new ones."""
+def restore(context: StepContext, host: Host, group: ServiceGroup, *, must_start: bool = True) -> bool:
+    """Put the previous files back, and restart the units that may have read new ones; False if there were none."""
+    result = _call(context, host, "restore", group)
+    if result.untouched:
+        return False
     context.say(f"{host.name}: restoring its previous files")
-    _restart(context, host, _call(context, host, "restore", group))
+    if result.superseded:
+        context.warn(
+            f"{host.name} keeps the settings of an interrupted run, since a later command has changed the same "
+            "services; to compare them with the inventory: scaler apply --plan"
+        )
+    if must_start:
+        _restart(context, host, result)
+    else:
+        for unit in result.units:
+            units.restart(context, host, unit.removesuffix(".service"), unit)
+    return True
 
 
 def forget(context: StepContext, host: Host, group: ServiceGroup) -> None:

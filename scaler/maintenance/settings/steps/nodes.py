@@ -33,7 +33,7 @@ class ConfigureNodes(FixedDescription):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all nodes in parallel; one that an earlier run has begun may have nothing left to change."""
-        changing = [host for host in hosts if "node" in files.change_on(context, host).restarts]
+        changing = [host for host in hosts if "node" in files.change_on(context, host).rolling]
         variables = {}
 
         def keep(host: Host) -> None:
@@ -50,10 +50,10 @@ class ConfigureNodes(FixedDescription):
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Restore the previous files; raises StepError if the node does not work with them."""
-        files.restore(context, host, "node")
-        _must_be_ready(context, host)
+        if files.restore(context, host, "node"):
+            _must_be_ready(context, host)
+            context.warn(f"{host.name} has its previous files back, and is Ready; {files.ADVICE}")
         files.forget(context, host, "node")
-        context.warn(f"{host.name} has its previous files back, and is Ready; {files.ADVICE}")
 
 
 def _must_be_ready(context: StepContext, host: Host) -> None:
@@ -94,12 +94,12 @@ class FinishSettings(FixedDescription, NoUndo):
         annotations = files.settings_in(context.plan).annotations
 
         def finish(host: Host) -> None:
-            if "node" in files.change_on(context, host).restarts:
+            if "node" in files.change_on(context, host).rolling:
                 files.forget(context, host, "node")
             marks = context.plan.marks_changes.get(host.name)
             if marks and marks.is_record_only:
                 pool_marks.update(context, host.name, marks)
-            if host.name in annotations:
+            if host.name in annotations and host.name not in context.later:
                 context.kube.annotate([host.name], {settings_record.ANNOTATION: annotations[host.name]})
 
         for name, error in failures_on(hosts, finish).items():

@@ -148,7 +148,7 @@ def test_an_edit_is_kept_until_the_inventory_changes_that_file_too(cluster: Inst
 
     changes = {"kubelet_max_pods": 200, "kubelet_extra_args": {"v": 3}, "cni_masquerade": True}
     conflicting = cluster.compare(**changes)["w1"]
-    assert conflicting.conflicts == (naming(KUBELET, "overwrite_files"),)
+    assert conflicting.conflicts == (naming(KUBELET, "-maxPods: 110", "+maxPods: 200", "overwrite_files"),)
     assert conflicting.change.restarts == {"node": ("pod-routes.service",)}
     assert "-failSwapOn: false" in lines_of(cluster.compare(**changes, overwrite_files=[KUBELET])["w1"])
 
@@ -230,5 +230,15 @@ def test_a_file_that_an_edit_has_broken_can_be_overwritten(cluster: InstalledClu
     cluster.variables["overwrite_files"] = [KUBELET]
     planned = cluster.compare()
     assert planned["w1"].change.restarts == {"node": ("kubelet.service",)}
+    cluster.apply(planned)
+    cluster.must_be_equal()
+
+
+def test_a_former_endpoint_in_the_exceptions_of_the_proxy_is_corrected(tmp_path: Path) -> None:
+    path = "/etc/containerd/proxy.env"
+    cluster = InstalledCluster(tmp_path, containerd_proxy="http://proxy:3128")
+    cluster.write("w1", path, cluster.text("w1", path).replace("192.0.2.10", "192.0.2.99"))
+    planned = cluster.compare()
+    assert planned["w1"].change.restarts == {"node": ("containerd.service",)}
     cluster.apply(planned)
     cluster.must_be_equal()

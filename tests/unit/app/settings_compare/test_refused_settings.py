@@ -124,3 +124,20 @@ def test_other_settings_of_coredns_are_named() -> None:
 def test_another_address_is_refused(cluster: InstalledCluster, name: str, path: str, address: str) -> None:
     cluster.write(name, path, cluster.text(name, path).replace(address, "192.0.2.77"))
     assert cluster.refusal() == naming(name, "192.0.2.77")
+
+
+@pytest.mark.parametrize("name", ["m1", "m2"], ids=["not restarted", "off"])
+def test_no_key_is_written_with_while_a_master_may_lack_it(
+    cluster: InstalledCluster, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    cluster.local_file("encryption.yaml", ENCRYPTION + NEW_PROVIDER)
+    planned = cluster.compare()
+    cluster.apply(planned)
+    if name == "m1":
+        cluster.hosts["m1"]["unfinished"] = {"apiserver": ["kube-apiserver.service"]}
+    else:
+        inventory = cluster.inventory()
+        larger = inventory.model_copy(update={"masters": (*inventory.masters, examples.host("m2", 12))})
+        monkeypatch.setattr(cluster, "inventory", lambda: larger)
+    cluster.local_file("encryption.yaml", ENCRYPTION.replace("      - aescbc", f"{NEW_PROVIDER}      - aescbc"))
+    assert cluster.refusal() == naming(f"{name} may be unable")
