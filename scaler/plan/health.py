@@ -401,14 +401,14 @@ def _requests(node: NodeSnapshot) -> Iterator[Problem]:
 def _inventory(status: Status) -> Iterator[Problem]:
     masters, foreign = {master.name for master in status.masters}, set(status.foreign_nodes)
     for name in status.missing_nodes:
-        role = "master" if name in masters else "node"
+        add = f"scaler add-master {name}" if name in masters else f"scaler add-node {name}"
+        remove = f"scaler remove-master {name}" if name in masters else f"scaler remove-node {name}"
         yield Problem(
             node=name,
             kind="missing",
             reason="master" * (name in masters),
             message=f"{name} is in the inventory, and there is no such Node",
-            next=f"scaler add-{role} {name}, or add all missing hosts: scaler apply --plan; "
-            f"or remove it: scaler remove-{role} {name}",
+            next=f"{add}, or add all missing hosts: scaler apply --plan; or remove it: {remove}",
         )
     for node in status.nodes or ():
         if node.name in foreign and not node.deleting:

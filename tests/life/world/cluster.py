@@ -183,6 +183,8 @@ class LivingCluster(MovingCluster, UpgradingCluster, Members):  # type: ignore[m
         if self.adds_to == "masters":
             self._add_components(host, CONTROL_PLANE[1:], variables)
             shutil.copy(f"{variables['kube_apiserver_pki']}/apiserver.crt", self.place(host.name))
+            if APISERVER not in self.machines[host.name].units:
+                self._load(host.name, "kube-apiserver")
         return super()._install(host, variables, check)
 
     def _joined(self, playbook: str, name: str) -> None:
