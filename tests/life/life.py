@@ -114,6 +114,18 @@ class Life:
         self.controller.strike_next(moment, strike)
         return self.run(line)
 
+    def kill_when_a_service_fails(self, line: str) -> Result:
+        """Run a command, and kill it before it can undo a setting with which a service does not start."""
+
+        def strike() -> None:
+            self._tell("    killed when a service did not start")
+            self.controller.kill()
+
+        self.cluster.service_settings.on_failure.append(strike)
+        result = self.run(line)
+        self.cluster.service_settings.on_failure.remove(strike)
+        return result
+
     def lose_host_during(self, line: str, moment: Moment, name: str) -> Result:
         self.controller.strike_next(moment, lambda when: self.power_off(name, when))
         return self.run(line)

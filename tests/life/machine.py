@@ -84,7 +84,9 @@ class ClusterLife(RuleBasedStateMachine):
         if "{addition}" in row.line:
             # Each of these edits has its own round.
             moment = moment._replace(runs_before=choice.host % len(edits))
-        if strike == "kill":
+        if strike == "kill" and moment.critical and "=broken" in row.line:
+            result = life.kill_when_a_service_fails(line)
+        elif strike == "kill":
             result = life.kill(line, moment)
         elif strike == "host_dies":
             result = life.lose_host_during(line, moment, pick(words["host"], choice.host))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.life.controller import Moment
 from tests.life.life import living
 
@@ -45,3 +47,41 @@ def test_a_resume_that_is_repeated_names_the_run_to_continue() -> None:
         (second,) = life.controller.plans
         life.wait()
         assert f"scaler runs resume {second}" in life.run(f"runs resume {first}").error["hint"]
+
+
+@pytest.mark.parametrize(
+    ("edit", "balancers"), [("lb3=loadbalancers", ["lb1", "lb2", "lb3"]), ("lb1=standby", ["lb2"])]
+)
+def test_status_names_apply_for_a_load_balancer_whose_round_never_began(edit: str, balancers: list[str]) -> None:
+    with living("one master") as life:
+        life.editor.edit(edit)
+        life.recover()
+        assert sorted(life.cluster.balancers) == balancers
+
+
+def test_status_names_apply_for_a_member_that_is_listed_to_join() -> None:
+    with living("two masters and three etcd hosts") as life:
+        life.editor.edit("e4=etcd")
+        advice = [problem["next"] for problem in life.status().data["problems"] if "voters" in problem["message"]]
+        assert "scaler apply" in advice[0]
+
+
+@pytest.mark.parametrize("service", ["etcd", "kube-apiserver"])
+def test_a_restore_starts_a_service_that_a_killed_apply_has_broken(service: str) -> None:
+    with living("one master") as life:
+        snapshot = life.run("snapshot").data["snapshot"]
+        life.editor.edit(f"{service}=broken")
+        life.kill_when_a_service_fails("apply")
+        assert not life.cluster.serves
+        life.wait()
+        restored = life.run(f"restore --snapshot {snapshot}")
+        assert restored.code == 0
+        life.recover(restored)
+
+
+def test_the_judge_finds_an_apply_that_restarts_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("scaler.steps.units.restart", lambda *_: "")
+    with living("one master") as life:
+        life.editor.edit("etcd=new")
+        with pytest.raises(AssertionError, match="etcd on m1 runs without snapshot-count"):
+            life.run("apply")

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 from tests.life.edits import SETTINGS, broken_value_in
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from tests.life.world.cluster import LivingCluster
 
 _GROUPS = {"kubelet": "node", "kube-apiserver": "apiserver", "etcd": "etcd"}
@@ -18,12 +20,16 @@ _PATHS = {
 
 
 class ServiceSettings:
-    """``loaded`` has the text that a service read at its last start, by host and service."""
+    """``loaded`` has the text that a service read at its last start, by host and service.
+
+    ``on_failure`` are called when a service does not start.
+    """
 
     def __init__(self, cluster: LivingCluster) -> None:
         self._cluster = cluster
         self._files = cluster.files_on_hosts
         self.loaded: dict[tuple[str, str], str] = {}
+        self.on_failure: list[Callable[[], None]] = []
 
     def on_disk(self, name: str, service: str) -> str:
         """Return the text that a service would read now."""
@@ -36,6 +42,8 @@ class ServiceSettings:
             return ""
         text, fields = self._read(name, service)
         if value := broken_value_in(text):
+            for notify in self.on_failure:
+                notify()
             return f"{service}.service has failed: invalid value {value}"
         self.loaded[name, service] = text
         # A new master or member is compared with these.

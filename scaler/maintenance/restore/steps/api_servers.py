@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
+from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
 from scaler.steps import units
 from scaler.steps.base import FixedDescription, NoUndo, failures_on
 from scaler.steps.control_plane.api_servers import must_be_ready
@@ -19,6 +20,10 @@ if TYPE_CHECKING:
 
 def start_api_server(context: StepContext, host: Host) -> None:
     """Start the API server unless it runs, and wait until it is ready."""
+    start_or_revert(context, host, "apiserver", lambda: _start(context, host))
+
+
+def _start(context: StepContext, host: Host) -> None:
     try:
         units.start(context, host, APISERVER)
     except StepError as e:

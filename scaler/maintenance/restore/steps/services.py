@@ -13,6 +13,7 @@ from scaler.maintenance.restore.steps.api_servers import start_api_server
 from scaler.maintenance.restore.steps.data import PROOFS, PROVE_DATA, STAGE_DATA, restore_of, run_script
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.steps.guard import must_be_replaceable
+from scaler.maintenance.restore.steps.unverified_settings import start_or_revert
 from scaler.model.etcd_data import MemberFiles
 from scaler.plan.quorum import quorum
 from scaler.steps import units
@@ -145,7 +146,11 @@ class StartMembers(FixedDescription, NoUndo):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start all members at once: each one's start ends only when there is quorum."""
         context.etcd = context.etcd.without(context.cluster.etcd).including(hosts)
-        failures = failures_on(hosts, lambda host: units.start(context, host, ETCD_UNIT))
+
+        def start(host: Host) -> None:
+            start_or_revert(context, host, "etcd", lambda: units.start(context, host, ETCD_UNIT))
+
+        failures = failures_on(hosts, start)
         # A member that keeps its own data may be damaged; the others are enough if they have quorum.
         replaced = restore_of(context).way != "start"
 
