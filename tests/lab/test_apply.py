@@ -200,7 +200,7 @@ def test_a_worker_that_is_off_is_named_and_follows_in_the_next_run(cluster: Clus
     finally:
         cluster.hosts["n2"].power_on()
     assert within(120, lambda: is_ready(cluster, "n2"), every=1)
-    assert cluster.scaler("status", "--cluster", NAME).out == naming("older settings", "n2")
+    assert cluster.scaler("status", "--cluster", NAME).out == naming("n2", "older")
     others = host_states(cluster, "n1", "n3")
 
     cluster.does("apply")
