@@ -147,7 +147,9 @@ def _pick(snapshot: GroupSnapshot, state: State, group: str, count: int) -> tupl
     """Choose hosts on standby. Those that failed recently or in their last join, or already have a Node, come last."""
     cluster = snapshot.cluster
     reserved = {request.host for request in state.wishes}
-    free = [host for host in cluster.waiting(group) if host.name not in reserved]
+    spares = cluster.waiting(group)
+    masters = {host.name for host in spares if (node := snapshot.node(host.name)) and node.is_master}
+    free = [host for host in spares if host.name not in reserved and host.name not in masters]
     placed = [*cluster.working(), *(host for host in cluster.waiting() if host.name in reserved)]
     doubtful = {host.name for host in free if host.name in state.troubles or snapshot.node(host.name) is not None}
     failed = snapshot.failed_joins

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 
 Result = Literal["running", "done", "failed", "refused", "skipped", "busy", "aborted", "interrupted"]
+_OUTDATED_SUFFIX = ".outdated"
 _NEED_ATTENTION: frozenset[Result] = frozenset({"failed", "refused", "busy", "aborted", "interrupted"})
 _RESULTS: tuple[tuple[type[ScalerError], Result], ...] = (
     (GuardError, "refused"),
@@ -61,7 +62,7 @@ class Health(Value):
     etcd_well: bool | None = None
     certificates: tuple[CertificateExpiry, ...] = ()
     problems: tuple[str, ...] = ()
-    # Left out if there are none, so that earlier releases can read the record.
+    # Stored in a file beside the record, since earlier releases skip a record with an unknown field.
     outdated_nodes: int | None = Field(default=None, exclude_if=lambda count: not count)
 
 
@@ -232,7 +233,16 @@ def _newest_first(cluster: str, job: str) -> Iterator[JobRecord]:
     for path in sorted(directory(cluster, job).glob("*.json"), reverse=True):
         # The record may be from a newer version of scaler, or it was removed in the meantime.
         with suppress(OSError, ValidationError):
-            yield JobRecord.model_validate_json(path.read_bytes())
+            yield _read_record(path)
+
+
+def _read_record(path: Path) -> JobRecord:
+    record = JobRecord.model_validate_json(path.read_bytes())
+    if record.health:
+        with suppress(OSError, ValueError):
+            count = int(path.with_suffix(_OUTDATED_SUFFIX).read_bytes())
+            return record.model_copy(update={"health": record.health.model_copy(update={"outdated_nodes": count})})
+    return record
 
 
 def _as_interrupted(record: JobRecord) -> JobRecord:
@@ -246,9 +256,12 @@ def _as_interrupted(record: JobRecord) -> JobRecord:
 def write(record: JobRecord, *, keep: int = 0) -> None:
     """Write the record atomically. With ``keep``, remove all but the newest ``keep`` records and their reports."""
     place = directory(record.cluster, record.job)
-    write_atomically(place / f"{record.id}.json", record.model_dump_json(indent=1).encode() + b"\n", mode=0o600)
+    if record.health and record.health.outdated_nodes is not None:
+        write_atomically(place / f"{record.id}{_OUTDATED_SUFFIX}", b"%d\n" % record.health.outdated_nodes, mode=0o600)
+    text = record.model_dump_json(indent=1, exclude={"health": {"outdated_nodes"}})
+    write_atomically(place / f"{record.id}.json", text.encode() + b"\n", mode=0o600)
     for path in sorted(place.glob("*.json"))[:-keep] if keep else ():
-        for each in (*place.glob(f"{path.stem}.*.html"), path):
+        for each in (*place.glob(f"{path.stem}.*.html"), path.with_suffix(_OUTDATED_SUFFIX), path):
             each.unlink(missing_ok=True)
 
 

@@ -89,12 +89,29 @@ def _check_ports(subject: NewHost) -> Iterator[Violation]:
                 f"port {listener.port} ({wanted[listener.port]}) is taken by {listener.process}",
                 f"stop {listener.process} there",
             )
+    if subject.becomes == "workers":
+        yield from _check_former_roles(subject)
     # A Node stays Ready for most of a minute, and the plan would not install a kubelet for it.
     node, listening = subject.state.node(subject.host.name), {each.port for each in subject.facts.listeners}
     if subject.becomes == "masters" and node and node.ready and not subject.ours and listening.isdisjoint(PORTS):
         yield Violation(
             "its Node is still Ready, but no kubelet listens there", f"scaler kubectl -- delete node {node.name}"
         )
+
+
+def _check_former_roles(subject: NewHost) -> Iterator[Violation]:
+    """Warn of a future worker that serves a control plane, as between an edit and ``apply --prune``."""
+    settings = subject.cluster.settings
+    services = {(2380, "etcd"), (settings.api_server_port, "kube-apiserver")}
+    if not settings.balancer_on_each_node:
+        services |= {(settings.api_port, "haproxy"), (settings.api_port, "nginx")}
+    for listener in subject.facts.listeners:
+        if (listener.port, listener.process) in services:
+            yield Violation(
+                f"{listener.process} listens at port {listener.port}",
+                "if the host is still in the control plane, remove it first: scaler apply --prune --plan",
+                warning=True,
+            )
 
 
 CHECKS = [Check("leftovers", _check_leftovers), Check("units", _check_units), Check("ports", _check_ports)]

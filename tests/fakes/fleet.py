@@ -35,6 +35,7 @@ class Fleet:
         self.names = [f"web-{n}" for n in range(1, web + 1)] + [f"batch-{n}" for n in range(1, batch + 1)]
         self.working = set(working)
         self.nodes: dict[str, dict[str, Any]] = {name: {} for name in self.working}
+        self.labels: dict[str, dict[str, str]] = {}
         self.broken: dict[str, str] = {}
         self.unreachable: set[str] = set()
         self.silent: set[str] = set()
@@ -59,7 +60,8 @@ class Fleet:
         ready = {"type": "Ready", "status": "Unknown" if name in self.silent else "True"}
         has, gives = ({"cpu": "4", "memory": memory, "pods": "110"} for memory in ("9Gi", "8Gi"))
         status = {"conditions": [ready], "capacity": has, "allocatable": gives}
-        return Node.model_validate({"metadata": {"name": name}, "spec": spec, "status": status})
+        metadata = {"name": name, "labels": self.labels.get(name, {})}
+        return Node.model_validate({"metadata": metadata, "spec": spec, "status": status})
 
     def run(self, verb: Verb, hosts: Sequence[str]) -> CommandResult:
         """Do what a run of scaler does, and return how it ended."""

@@ -390,5 +390,7 @@ def _mismatch_error(
         hint = removal_advice(removed_from_etcd, on_masters=cluster.has_stacked_etcd)
     else:
         hint = mismatches[0].hint
+        if cluster.listed is None:
+            hint += "; if you have edited the inventory to add or remove hosts: scaler apply --prune --plan"
     listing = "\n".join(mismatch.message for mismatch in mismatches)
     return PreflightError(f"the cluster does not match its inventory:\n{listing}", hint=f"{hint}; nothing was changed")

@@ -286,7 +286,8 @@ def _must_be_absent(
         if found:
             raise PreflightError(
                 f"{name} is not in inventory group {group}, but {found}",
-                hint=f"put it under '{group}' in the inventory, then run the same command again; nothing was changed",
+                hint=f"put it under '{group}' in the inventory, then run the same command again; or remove all hosts "
+                "that you have moved to standby: scaler apply --prune --plan; nothing was changed",
             )
 
 

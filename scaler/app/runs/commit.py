@@ -16,7 +16,7 @@ from scaler.model.summaries import host_list, shown
 from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from scaler.engine.events import Event
@@ -29,6 +29,8 @@ class InventoryEdits(NamedTuple):
 
     files: Sequence[Path] = ()
     subject: str = ""
+    # The reason for each file that the change uses, and that is never committed.
+    left_out: Mapping[Path, str] = {}
 
 
 def _declared_edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
@@ -65,14 +67,21 @@ class Committer:
         paths = [*_common_files(cluster, plan), *self._edits.files]
         # scaler edits no inventory that is a directory.
         distinct_files = dict.fromkeys(path.resolve() for path in paths if path.is_file())
-        self._files = self._tree.tracked(distinct_files)
+        self._left_out = {path.resolve(): reason for path, reason in self._edits.left_out.items()}
+        self._files = self._tree.tracked(file for file in distinct_files if file not in self._left_out)
+        for path in self._edits.files:
+            if path.resolve() not in self._files:
+                self._left_out.setdefault(path.resolve(), "git does not track it")
         self._run = ""
         # The keys are phrases of the commit's subject, such as "add {hosts} to workers".
         self._hosts_by_phrase: dict[str, list[str]] = {}
 
     def warnings(self) -> list[str]:
         """Return a warning for each file with changes from before the run."""
-        return [f"{file} has uncommitted changes, which --commit includes" for file in self._tree.changed(self._files)]
+        included = self._tree.changed(self._files)
+        warnings = [f"{file} has uncommitted changes, which --commit includes" for file in included]
+        left_out = self._tree.changed_or_new(self._left_out)
+        return warnings + [f"{file} is not committed: {self._left_out[file]}" for file in left_out]
 
     def on_event(self, event: Event) -> None:
         """Record the hosts whose groups were written."""

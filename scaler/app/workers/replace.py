@@ -20,6 +20,7 @@ from scaler.plan import inheritance, pool_marks
 from scaler.plan.drain.obstacles import Cause, Obstacle, refuse
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import replace_node
+from scaler.plan.recipes.add_node import must_not_be_master
 from scaler.plan.standby import failure_rank, natural_key
 
 if TYPE_CHECKING:
@@ -80,7 +81,7 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
     if removal.empty:
         raise InputError(f"{name} is not a worker", hint="workers: " + host_list(h.name for h in cluster.working()))
     hosts = [named] if named else spares(session, removal.hosts[0], request.excluded)
-    plan = replace_node.plan(_addition(session, hosts, removal.hosts[0], progress), removal)
+    plan = replace_node.plan(_addition(session, state, hosts, removal.hosts[0], progress), removal)
     if not plan.joins:
         return _with_untested_warning(session, plan, hosts[0].name)
     # The hosts before the chosen one have failed preflight.
@@ -231,11 +232,15 @@ def spares(session: Session, old: Host, excluded: Collection[str] = ()) -> list[
     return sorted(found, key=lambda h: (failure_rank(failed.get(h.name)), used.get(h.name, -1), natural_key(h.name)))
 
 
-def _addition(session: Session, hosts: Sequence[Host], old: Host, progress: Callable[[str], None]) -> Plan:
+def _addition(
+    session: Session, state: ClusterState, hosts: Sequence[Host], old: Host, progress: Callable[[str], None]
+) -> Plan:
     """Return the plan that adds the first of ``hosts`` that passes preflight."""
     refusals: list[str] = []
     for host in hosts:
         try:
+            if host in session.cluster.waiting():
+                must_not_be_master(state.node(host.name))
             plan = add.prepare(session, [host], keep_going=False, progress=progress).plan
         except PreflightError as e:
             refusals.append(e.message)

@@ -163,6 +163,7 @@ def _contradicting(cluster: Cluster, state: ClusterState, hosts: Iterable[Host])
     """Yield the hosts for which the inventory and the cluster contradict each other, with the reason."""
     for host in hosts:
         try:
+            recipe.must_not_be_master(state.node(host.name))
             recipe.node_state(host, cluster, state)
         except PreflightError as e:
             yield host.name, e.message

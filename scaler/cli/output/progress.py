@@ -11,6 +11,7 @@ from scaler.cli.output.console import paragraph
 from scaler.cli.output.hints import add_cluster_option
 from scaler.cli.output.report import Output
 from scaler.model.summaries import FEW, by_host, host_list, shown
+from scaler.plan.catalog.steps import has_tag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -56,6 +57,7 @@ class ProgressPrinter:
         self._step_started_at: datetime | None = None
         # True in a run with many hosts: their failures and rollbacks are collected, and printed when the step ends.
         self._summarizes_hosts = False
+        self._applies_inventory = False
         self._unprinted_failures: list[Event] = []
         self._unprinted_undone_hosts: list[str] = []
         self._hosts_in_rollback: set[str] = set()
@@ -72,6 +74,7 @@ class ProgressPrinter:
         """Print one event for people."""
         if event.kind == "run-started":
             self._summarizes_hosts = len(event.hosts) > FEW and not self._report.verbose
+            self._applies_inventory = bool(event.data.get("applies_inventory"))
         elif event.kind == "step-intent":
             # An "intent" event announces work that is about to start.
             self._step_started_at = event.at
@@ -93,7 +96,7 @@ class ProgressPrinter:
         if not event.message:
             self._spinner_label.text = self._step_with_hosts(event)
             return
-        with_title = f"{steps.find(event.step).title}: {event.message}"
+        with_title = f"{self._title_of(event.step)}: {event.message}"
         fits = len(with_title) + _SPINNER_COLUMNS <= self._report.err.width
         self._spinner_label.text = with_title if fits else event.message
 
@@ -142,7 +145,7 @@ class ProgressPrinter:
     def _print_step_done(self, event: Event) -> None:
         """Print a finished step with its hosts and its duration."""
         seconds = (event.at - self._step_started_at).total_seconds() if self._step_started_at else 0.0
-        result = event.message or steps.find(event.step).title
+        result = event.message or self._title_of(event.step)
         self._report.err.print(f"✓ {result}: {self._format_hosts(event.hosts)} ({seconds:.1f} s)")
 
     def _flush_host_results(self) -> None:
@@ -157,9 +160,15 @@ class ProgressPrinter:
         self._unprinted_failures = []
         self._unprinted_undone_hosts = []
 
+    def _title_of(self, step: str) -> str:
+        """Return the title of ``step``; a run that applies the inventory does not write it."""
+        if self._applies_inventory and has_tag(step, "adds-to-inventory", "removes-from-inventory"):
+            return "Record the change"
+        return steps.find(step).title
+
     def _step_with_hosts(self, event: Event) -> str:
         """Return a text like "Drain nodes (n1, n2)"."""
-        return f"{steps.find(event.step).title} ({self._format_hosts(event.hosts)})"
+        return f"{self._title_of(event.step)} ({self._format_hosts(event.hosts)})"
 
     def _format_hosts(self, hosts: Iterable[str]) -> str:
         """Return the names of ``hosts`` as text; a long list is shortened, except with --verbose."""

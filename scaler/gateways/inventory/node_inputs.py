@@ -60,12 +60,20 @@ def render_containerd_config(cluster: Cluster, host: Host, *, master: bool = Fal
 
 def local_files(cluster: Cluster) -> list[Path]:
     """Return the files on this machine that ``worker_files`` and ``registries`` name for any host."""
-    names: set[str] = set()
+    paths: set[Path] = set()
     for host in cluster.hosts().values():
-        variables: dict[str, Any] = cluster.variables_of(host)
-        names.update(file["src"] for file in variables.get("worker_files", {}).values())
-        names.update(access.ca for access in cluster.registries_of(host).values() if access.ca)
-    return sorted({cluster.local_path(name) for name in names})
+        paths.update(files_of(cluster, host).values())
+    return sorted(paths)
+
+
+def files_of(cluster: Cluster, host: Host, *, master: bool = False) -> dict[str, Path]:
+    """Return the files on this machine that the node ``host`` gets, by their paths on the host."""
+    variables: dict[str, Any] = cluster.variables_of(host, master=master)
+    files = {path: Path(file["src"]) for path, file in variables.get("worker_files", {}).items()}
+    for name, access in cluster.registries_of(host, master=master).items():
+        if access.ca:
+            files[f"{CERTS_DIRECTORY}/{name}/ca.crt"] = cluster.local_path(access.ca)
+    return files
 
 
 def _own_paths(cluster: Cluster, variables: dict[str, Any]) -> set[str]:

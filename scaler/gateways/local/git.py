@@ -52,6 +52,11 @@ class WorkTree:
         """Return those of ``files`` that differ from the last commit."""
         return [file for file in files if self._git("status", "--porcelain", "-uno", "--", str(file)).out]
 
+    def changed_or_new(self, files: Iterable[Path]) -> list[Path]:
+        """Return those of ``files`` in this work tree that are changed or untracked; ignored files do not count."""
+        inside = (file for file in files if file.is_relative_to(self.root))
+        return [file for file in inside if self._git("status", "--porcelain", "-uall", "--", str(file)).out]
+
     def commit(self, files: Sequence[Path], message: str, *, fallback_email: str) -> str:
         """Commit ``files``, as scaler if git has no identity; return the commit's ID. Raises ProcessError."""
         known = all(not self._git("var", f"GIT_{who}_IDENT", check=False).status for who in ("AUTHOR", "COMMITTER"))

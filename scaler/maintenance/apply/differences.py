@@ -159,6 +159,10 @@ class HostDifferences:
             unlisted = self.missing["masters"] - self._wanted["loadbalancers"]
             self._refuse(unlisted, "masters_are_loadbalancers is set", "list each under 'loadbalancers' too")
             self.missing["loadbalancers"] -= self.missing["masters"]
+        if listed.settings.api_port == listed.settings.api_server_port:
+            both = self.missing["masters"] & self.missing["loadbalancers"]
+            reason = f"a load balancer and an API server cannot share port {listed.settings.api_port}"
+            self._refuse(both, reason, "list each in only one of 'masters' and 'loadbalancers'")
         self.surplus["loadbalancers"] -= self.surplus["masters"]
         self.surplus["workers"] -= self.missing["masters"]
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
+import re
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses
@@ -9,15 +12,19 @@ from scaler.app.inventory import running
 from scaler.app.runs import checkout
 from scaler.app.runs.commit import InventoryEdits
 from scaler.engine import history
-from scaler.errors import InputError
+from scaler.errors import InputError, ScalerError
+from scaler.gateways.inventory import node_inputs
 from scaler.gateways.inventory.sources import OWN_FILE
-from scaler.install import settings_record
 from scaler.maintenance.apply.differences import HostDifferences
+from scaler.steps.load_balancers.backends import read_backends
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
     from scaler.app.change import ChangeReport
     from scaler.app.session import Session
-    from scaler.model.inventory import Cluster
+    from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import CombinedPlan, Plan
 
 
@@ -43,23 +50,85 @@ def read_differences(session: Session, report: ChangeReport) -> HostDifferences:
     found = running.inspect(session)
     for warning in checkout.must_have_seen_changes(session):
         report.warn(warning)
+    found.stale_balancers.extend(_find_stale_workers(session, found.cluster))
     return HostDifferences(found)
 
 
-def settings_digests(cluster: Cluster, plan: CombinedPlan) -> dict[str, str]:
-    """Return the digest of the settings of each new node; it covers the files that the variables only name."""
-    digests: dict[str, str] = {}
-    if cluster.settings.adopted:
-        return digests
+def _find_stale_workers(session: Session, cluster: Cluster) -> list[str]:
+    """Return the workers whose local load balancer has missed a change of the masters, unless a run is unfinished."""
+    if cluster.settings.loadbalancer != "local" or cluster.settings.adopted:
+        return []
+    if history.open_runs_by_host(history.runs(cluster.name)):
+        return []
+    masters = {master.address for master in cluster.masters}
+    stale = []
+    # The comparison of settings names the workers that cannot be read.
+    with suppress(ScalerError):
+        context = session.for_next_plan(cluster).context_for_planning("add-master")
+        for name, backends in read_backends(context).items():
+            if {backend.address for backend in backends} != masters:
+                stale.append(name)
+    return stale
+
+
+def fingerprint_files(cluster: Cluster, plan: CombinedPlan) -> str:
+    """Return a hash of the user's files that new hosts get; the plan itself has only their variables."""
+    digests: dict[Path, str] = {}
+    lines = []
     for part in plan.rounds:
-        for name in part.hosts_of("adds-node"):
-            digests[name] = settings_record.digest(cluster, part.host(name), master=part.adds_to != "workers")
-    return digests
+        for host in part.joining:
+            for path, source in _files_for(cluster, host, part.adds_to).items():
+                if source not in digests:
+                    digests[source] = _digest_of(source)
+                lines.append(f"{host.name} {path} {digests[source]}")
+    if not lines:
+        return ""
+    # The hash is slow, because the files may have passwords.
+    return hashlib.scrypt("\n".join(sorted(lines)).encode(), salt=cluster.name.encode(), n=1 << 14, r=8, p=1).hex()
+
+
+def _files_for(cluster: Cluster, host: Host, group: str) -> dict[str, Path]:
+    """Return the user's files that ``host`` gets when it joins ``group``, by their paths on the host."""
+    files: dict[str, Path] = {}
+    if group in {"workers", "masters"}:
+        files |= node_inputs.files_of(cluster, host, master=group == "masters")
+    if group == "masters":
+        files |= cluster.settings.kube_apiserver_files
+    if group == "etcd" or (group == "masters" and cluster.has_stacked_etcd):
+        files |= cluster.settings.etcd_files
+    return files
+
+
+def _digest_of(file: Path) -> str:
+    try:
+        return hashlib.sha256(file.read_bytes()).hexdigest()
+    except OSError:
+        # The round that needs the file reports that.
+        return ""
 
 
 def edits(cluster: Cluster, plan: Plan) -> InventoryEdits:
-    """Return the files with variables: the operator's edits are what apply commits."""
+    """Return the files with variables, which the operator has edited, and the files that must not be committed."""
     del plan
     directory = cluster.directory
-    files = [directory / OWN_FILE, *directory.glob("group_vars/**/*"), *directory.glob("host_vars/**/*")]
-    return InventoryEdits(files, subject="apply the inventory")
+    settings = cluster.settings
+    named = (*node_inputs.local_files(cluster), *settings.kube_apiserver_files.values(), *settings.etcd_files.values())
+    left_out = dict.fromkeys(named, "a file that a variable names may have a key or a password")
+    paths = [directory / OWN_FILE, *directory.glob("group_vars/**/*"), *directory.glob("host_vars/**/*")]
+    files = [path for path in paths if path.is_file()]
+    for password in _registry_passwords(cluster):
+        in_plain_text = re.compile(rb"password\W+" + re.escape(password.encode()))
+        for file in (cluster.hosts_file, *files):
+            with suppress(OSError):
+                if in_plain_text.search(file.read_bytes()):
+                    left_out[file] = "it has a registry's password; encrypt that with ansible-vault encrypt_string"
+    return InventoryEdits(files, subject="apply the inventory", left_out=left_out)
+
+
+def _registry_passwords(cluster: Cluster) -> Iterator[str]:
+    """Yield the passwords of registries that the inventory has, encrypted or not."""
+    settings = cluster.settings
+    for registries in (settings.registries, *(pool.registries for pool in settings.pools.values())):
+        for access in registries.values():
+            if access and access.password and not access.password_variable:
+                yield access.password.get_secret_value()

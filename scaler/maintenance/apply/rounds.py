@@ -10,7 +10,7 @@ from scaler.app.change import CombinedResult, Proposal
 from scaler.app.inventory.running import groups_changed_by, names_by_group, with_groups
 from scaler.errors import GuardError, PartialError, ScalerError
 from scaler.gateways import inventory
-from scaler.maintenance.apply.inventory import read_differences, settings_digests
+from scaler.maintenance.apply.inventory import fingerprint_files, read_differences
 from scaler.maintenance.apply.planning import RoundPlanner
 from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.summaries import host_list, shown
@@ -90,14 +90,16 @@ class Applier:
             change.check_round(planned.session, planned.plan)
             session.machine_ids |= planned.session.machine_ids
             clusters.append(_cluster_after(clusters[-1], planned.plan))
-        digests = settings_digests(session.cluster, plan)
+        fingerprint = fingerprint_files(session.cluster, plan)
         printer = partial(self.show, plan, clusters)
-        proposal = Proposal(plan, run=None, needs_confirmation=not plan.empty, actions=digests, custom_printer=printer)
+        proposal = Proposal(
+            plan, run=None, needs_confirmation=not plan.empty, actions=fingerprint, custom_printer=printer
+        )
         change.confirm_and_run(session, proposal)
         if change.options.plan_only:
             return
         try:
-            self._run_rounds(planner, plan, digests, result, committer)
+            self._run_rounds(planner, plan, fingerprint, result, committer)
         finally:
             if committer and (result.runs or plan.empty):
                 change.commit(committer)
@@ -106,7 +108,7 @@ class Applier:
         self,
         planner: RoundPlanner,
         plan: CombinedPlan,
-        digests: dict[str, str],
+        fingerprint: str,
         result: CombinedResult,
         committer: Committer | None,
     ) -> None:
@@ -117,7 +119,7 @@ class Applier:
                 continue
             title = f"round {number} of {len(planner.rounds)}"
             self.change.report.say(f"{title}: {confirmed.plan.change} {shown(host_list(names))}")
-            if settings_digests(self.session.cluster, plan) != digests:
+            if fingerprint_files(self.session.cluster, plan) != fingerprint:
                 raise GuardError("a file that new nodes get was changed after the plan", hint=_PLAN_AGAIN)
             current = confirmed if number == 1 else self._plan_again(planner, confirmed)
             result.skipped = current.plan.skipped | result.skipped

@@ -6,7 +6,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import preflight
 from scaler.errors import InputError, PreflightError, ScalerError
+from scaler.facts import etcd_data
 from scaler.facts.running import APISERVER, ETCD
+from scaler.gateways.inventory import fenced
+from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.restore.steps.fence import must_be_silent
 from scaler.maintenance.restore.survey import UNCHANGED, lacks_unit, read_host
@@ -21,6 +24,9 @@ if TYPE_CHECKING:
     from scaler.install.masters import Group
     from scaler.maintenance.restore.survey import HostSurvey
     from scaler.model.inventory import Cluster, Host
+
+# Hosts on standby may be off.
+_PROBE_SECONDS = 10.0
 
 
 class Roles(NamedTuple):
@@ -48,9 +54,25 @@ def assign_roles(session: Session, found: HostSurvey, named: Sequence[str], prog
     for host in hosts_except((*cluster.masters, *cluster.etcd), {host.name for host in roles.rebuilt}):
         if host.name in blank:
             raise lacks_unit(host, APISERVER if host in cluster.masters else ETCD)
+    if members[0].name in blank:
+        _must_have_no_member_on_standby(session, members[0])
     found.states.update({host.name: read_host(session, host, member=host in members) for host in roles.rebuilt})
     must_be_silent(session.ssh, roles.rebuilt, {host.address: host.name for host in found.lost})
     return roles
+
+
+def _must_have_no_member_on_standby(session: Session, blank: Host) -> None:
+    """Refuse to build etcd on a ``blank`` host that was only listed as the successor of members that still exist."""
+    cluster = session.cluster
+    fenced_addresses = fenced.read(cluster)
+    spares = {host.name: host for host in cluster.waiting() if host.address not in fenced_addresses}
+    results = run_each(spares, lambda name: etcd_data.read_installed(session.ssh, spares[name]), seconds=_PROBE_SECONDS)
+    if names := [name for name, result in results.items() if not isinstance(result, ScalerError) and result.member]:
+        raise PreflightError(
+            f"etcd is installed on {', '.join(names)} on standby, so {blank.name} would start a second cluster",
+            hint="list the hosts in the groups in which they last ran, and new hosts under 'standby'; "
+            f"delete a host from the inventory if its etcd is not this cluster's; {UNCHANGED}",
+        )
 
 
 def _on_standby(cluster: Cluster, named: Sequence[str]) -> list[Host]:

@@ -127,7 +127,8 @@ def lacks_unit(host: Host, component: str) -> PreflightError:
     """Return the refusal of a host that does not have ``component`` as a unit."""
     return PreflightError(
         f"{host.name} has no unit {component}.service that starts {component}; static pods are not supported",
-        hint=f"if the host was reinstalled, name it with --dead-hosts; {UNCHANGED}",
+        hint="if the host was reinstalled, name it with --dead-hosts; "
+        f"if it has not joined yet, list it only under 'standby'; {UNCHANGED}",
     )
 
 

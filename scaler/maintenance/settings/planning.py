@@ -256,7 +256,15 @@ class _Planner:
         forecast = workloads.predict_batches(
             self.session, state, batches, drain, begun=begun, drained=work.drained, returning=work.uncordoned
         )
-        obstacles.refuse(forecast.obstacles)
+        # Pods are not meant to return to a node whose new taint evicts them.
+        tainted = {name for name, change in self.marks.items() if change.evicts_pods and drain.allow_pending}
+        obstacles.refuse(
+            [
+                obstacle
+                for obstacle in forecast.obstacles
+                if obstacle.cause is not obstacles.Cause.no_return or obstacle.node not in tainted
+            ]
+        )
         return forecast
 
     def plan(self) -> Plan:

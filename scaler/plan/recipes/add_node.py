@@ -126,6 +126,12 @@ def node_state(host: Host, cluster: Cluster, state: ClusterState) -> NodeState:
     return NodeState.UNLISTED
 
 
+def must_not_be_master(node: Node | None) -> None:
+    """Raise PreflightError for the Node of a spare that is a master, as between an edit and ``apply --prune``."""
+    if node and node.is_master:
+        raise PreflightError(f"{node.name} is still a master, by the labels of its Node")
+
+
 def _must_be_same_and_ready(host: Host, node: Node) -> None:
     """Raise PreflightError if the Node of a worker has another address than the inventory, or is not Ready."""
     if node.internal_ip and node.internal_ip != host.address:

@@ -177,6 +177,13 @@ def test_a_host_that_failed_recently_is_chosen_last() -> None:
     assert hosts(increased(fleet, "web", 3, state)) == ["web-2", "web-3", "web-4"]
 
 
+def test_a_master_that_was_moved_to_standby_is_not_taken() -> None:
+    fleet = Fleet()
+    fleet.nodes["web-2"] = {}
+    fleet.labels["web-2"] = {"node-role.kubernetes.io/control-plane": ""}
+    assert "web-2" not in hosts(increased(fleet, "web", 3))
+
+
 def test_a_host_on_standby_with_a_node_is_taken_after_the_others() -> None:
     fleet = Fleet()
     fleet.nodes["web-2"] = {}

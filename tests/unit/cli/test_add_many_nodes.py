@@ -236,3 +236,18 @@ def test_refuses_a_stray_character_anywhere(name: str, address: str, character: 
     word = f"{name}={address}"
     with pytest.raises(InputError):
         NewHostFlags().parse_hosts([word[:position] + character + word[position:]])
+
+
+def test_the_plan_names_the_pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with_inventory(tmp_path, monkeypatch, "hosts.yml", YAML)
+    assert invoke_cli(*ADD, "--plan").stdout.count(": pool web\n") == 3
+
+
+@pytest.mark.parametrize(("port", "process"), [(2380, "etcd"), (6443, "haproxy")])
+def test_the_plan_warns_of_a_spare_that_still_serves(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, port: int, process: str
+) -> None:
+    live = with_inventory(tmp_path, monkeypatch, "hosts.yml", YAML)
+    live.fakes.ssh.machines["n6"].facts["listeners"] = [{"port": port, "process": process}]
+    warnings = run_json("add-node", "n6", "--plan")["data"]["plan"]["warnings"]
+    assert any(f"{process} listens" in warning for warning in warnings)

@@ -180,6 +180,7 @@ def test_only_hosts_on_standby_are_removed_and_only_with_prune(life: Life) -> No
         ({"m4": MASTER}, 5, "--allow-even"),
         ({"m4": MASTER, "m1": "standby"}, 5, "--prune"),
         ({"m4": "masters", "m5": "masters"}, 3, "'etcd'"),
+        ({"m4": f"{MASTER} loadbalancers", "m5": MASTER}, 3, "'loadbalancers'"),
         ({"m3": "standby etcd"}, 3, "'etcd'"),
     ],
 )
@@ -420,3 +421,16 @@ def test_init_takes_the_first_master_and_refuses_a_cluster_that_has_grown(life: 
     assert life.run("apply").code == 0
     refused = refusal_of(life, "init")
     assert (refused.code, refused.error["message"]) == (3, naming("m2", "m3"))
+
+
+@pytest.mark.parametrize("shape", ["one master"])
+def test_allow_pending_lets_a_new_taint_evict_pods(life: Life) -> None:
+    set_variables(life, pools={"web": MachinePool.model_validate({"taints": ["only=batch:NoExecute"]})})
+    assert "--allow-pending" in refusal_of(life, "apply").error["hint"]
+    result = life.controller.run("apply --allow-pending")
+    assert result.code == 0, result.error
+    for name in ("w1", "w2", "w3"):
+        spec = life.cluster.kube.of("Node")[name]["spec"]
+        assert ([taint["key"] for taint in spec["taints"]], bool(spec.get("unschedulable"))) == (["only"], False)
+    web_pods = [pod for name, pod in life.cluster.kube.of("Pod").items() if "web" in name]
+    assert [pod["spec"].get("nodeName") or "" for pod in web_pods] == ["", "", ""]

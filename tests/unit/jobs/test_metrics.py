@@ -5,9 +5,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from scaler import assets
+from scaler.jobs import history
 from scaler.jobs.history import CertificateExpiry, Health, JobRecord, Totals
 from scaler.jobs.metrics import text
 
@@ -116,3 +118,18 @@ def test_the_documented_alerts_select_labels_that_prometheus_keeps() -> None:
     assert "absent(scaler_job_last_success_timestamp_seconds" in page
     for metric, selector in re.findall(r"(scaler_\w+)(\{.*?\})?", page):
         assert set(re.findall(r"(\w+)[=!]", selector)) <= labels[metric]
+
+
+@pytest.mark.parametrize("count", [None, 0, 2])
+def test_outdated_nodes_are_stored_outside_the_record_that_earlier_releases_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, count: int | None
+) -> None:
+    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path))
+    directory = history.directory("prod", "up")
+    directory.mkdir(parents=True)
+    written = record("up", health=Health(api=True, outdated_nodes=count))
+    history.write(written)
+    assert "outdated_nodes" not in (directory / "1.json").read_text()
+    assert history.last("prod", "up") == written
+    history.write(record("up", id="2"), keep=1)
+    assert [path.name for path in directory.iterdir()] == ["2.json"]

@@ -177,10 +177,14 @@ def _default_remarks(plan: AnyPlan, sizing: Sizing | None) -> Mapping[str, str]:
     """Return the remark to print after each host, by host name.
 
     In a replacement, the remark is "joins" or "leaves". If scaler chose the hosts, it is the reason for the choice.
+    A new worker that was named gets its pool.
     """
     # Only a plan that both adds and removes hosts fills ``joins``.
     replacing_hosts = plan.joins
     if replacing_hosts:
         return {host.name: "leaves" if plan.is_leaving(host.name) else "joins" for host in plan.hosts}
-    reason_by_chosen_host: Mapping[str, str] = sizing.chosen if sizing else {}
-    return reason_by_chosen_host
+    if sizing:
+        return sizing.chosen
+    if isinstance(plan, Plan) and plan.adds_to == "workers":
+        return {host.name: f"pool {host.pool}" for host in plan.hosts if host.pool}
+    return {}
