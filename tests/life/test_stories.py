@@ -85,3 +85,10 @@ def test_the_judge_finds_an_apply_that_restarts_nothing(monkeypatch: pytest.Monk
         life.editor.edit("etcd=new")
         with pytest.raises(AssertionError, match="etcd on m1 runs without snapshot-count"):
             life.run("apply")
+
+
+def test_a_worker_that_waits_for_its_removal_follows_the_endpoint() -> None:
+    with living("one master") as life:
+        life.editor.edit("w1=standby")
+        assert life.run("set-endpoint --address 10.0.0.1:6443").code == 0
+        assert life.cluster.servers("w1") == {"10.0.0.1:6443"}

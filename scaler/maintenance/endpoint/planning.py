@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.app.load_balancers import direct_api
 from scaler.app.load_balancers.checks import with_checks
 from scaler.errors import GuardError, InputError, ScalerError
+from scaler.gateways import kube
 from scaler.gateways.ssh import on_each
 from scaler.maintenance.endpoint import facts, masters, recipe, target, unfinished
 from scaler.maintenance.endpoint.steps.edits import change_in
@@ -77,7 +78,7 @@ def _plan(
     serving = hosts_except(cluster.masters, change.away)
     progress("reading the certificates of " + host_list(master.name for master in serving))
     lacking = masters.without_name(session, serving, change)
-    nodes = [*cluster.working(), *serving]
+    nodes = [*cluster.working(), *_workers_on_standby(session), *serving]
     progress("reading the kubeconfigs of " + host_list(host.name for host in nodes))
     results = on_each(nodes, partial(facts.inspect, session.ssh))
     read = {name: each for name, each in results.items() if not isinstance(each, ScalerError)}
@@ -106,6 +107,16 @@ def _plan(
         warnings=(*_warnings(cluster, change, lacking), *warnings),
     )
     return with_checks(session, after, plan, progress=progress) if balancers else session.with_checked_balancers(plan)
+
+
+def _workers_on_standby(session: Session) -> list[Host]:
+    """Return the workers that were moved to standby and still run; they need the API until they are removed."""
+    standby = {host.name: host for host in session.cluster.waiting()}
+    if not standby:
+        return []
+    names = [node.name for node in kube.node_metadata(session.kube) if node.name in standby]
+    nodes = kube.nodes(session.kube, names) if names else ()
+    return [standby[node.name] for node in nodes if node.ready and not node.is_master]
 
 
 def _with_hosts(
