@@ -15,6 +15,7 @@ from scaler.maintenance.endpoint.steps.edits import change_in
 from scaler.maintenance.endpoint.steps.local_files import changed_files
 from scaler.maintenance.endpoint.steps.objects import find_objects
 from scaler.model.summaries import by_host, host_list
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import hosts_except
 from scaler.steps.load_balancers.backends import read_backends
 
@@ -114,7 +115,8 @@ def _workers_on_standby(session: Session) -> list[Host]:
     standby = {host.name: host for host in session.cluster.waiting()}
     if not standby:
         return []
-    names = [node.name for node in kube.node_metadata(session.kube) if node.name in standby]
+    joined = [node.name for node in kube.node_metadata(session.kube) if RUN_ANNOTATION not in node.metadata.annotations]
+    names = [name for name in joined if name in standby]
     nodes = kube.nodes(session.kube, names) if names else ()
     return [standby[node.name] for node in nodes if node.ready and not node.is_master]
 

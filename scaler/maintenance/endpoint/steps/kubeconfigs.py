@@ -70,7 +70,8 @@ def _moved_hosts(context: StepContext) -> list[Host]:
     names = {name for fact in context.earlier_facts for name in fact.get("moved_hosts", ())}
     moved_back = context[_MOVED_BACK]
     names -= moved_back
-    return [host for host in (*context.cluster.working(), *context.cluster.masters) if host.name in names]
+    cluster = context.cluster
+    return [host for host in (*cluster.working(), *cluster.waiting(), *cluster.masters) if host.name in names]
 
 
 def _move(context: StepContext, host: Host) -> None:
