@@ -400,15 +400,20 @@ def _requests(node: NodeSnapshot) -> Iterator[Problem]:
 
 def _inventory(status: Status) -> Iterator[Problem]:
     masters, foreign = {master.name for master in status.masters}, set(status.foreign_nodes)
+    members = {member.name for member in status.etcd.members}
     for name in status.missing_nodes:
         add = f"scaler add-master {name}" if name in masters else f"scaler add-node {name}"
         remove = f"scaler remove-master {name}" if name in masters else f"scaler remove-node {name}"
+        ways_to_add = "add all missing hosts: scaler apply --plan"
+        # add-master refuses a listed master that a stacked etcd does not have.
+        if name not in masters or name in members or members.isdisjoint(masters):
+            ways_to_add = f"{add}, or {ways_to_add}"
         yield Problem(
             node=name,
             kind="missing",
             reason="master" * (name in masters),
             message=f"{name} is in the inventory, and there is no such Node",
-            next=f"{add}, or add all missing hosts: scaler apply --plan; or remove it: {remove}",
+            next=f"{ways_to_add}; or remove it: {remove}",
         )
     for node in status.nodes or ():
         if node.name in foreign and not node.deleting:

@@ -1,8 +1,8 @@
 """An operator who knows only what scaler prints after ``next:`` and ``later:``.
 
 Commands are pasted. Of advice in words, the operator understands: wait, repeat the command, add an option, power a host
-on, start its services, and correct a setting that an error names. Of several ways the first is taken, and the next one
-if the same advice is printed again.
+on, start its services, correct a setting that an error names, and revert the edit of a host. Of several ways the first
+is taken, and the next one if the same advice is printed again.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ _PLACEHOLDER = re.compile(r"\b[A-Z]{3,}\b")
 _OPTION = re.compile(r"--(?:allow-pending|allow-even|skip-unhealthy|allow-untested|dead-hosts [a-z0-9,]+)\b")
 _POWER_ON = re.compile(r"powered on|\b(start|bring|repair|fix|boot)\b|sshd|is running")
 _START = re.compile(r"\bstart (the|them|it)\b|systemctl (status|start|restart)|journalctl -u")
+_REVERT = re.compile(r"(revert|undo) [^;]*\bedit\b[^;]*|list it under")
 _RUN = re.compile(r"\d{8}-\d{6}-\w{4}")
 
 
@@ -133,7 +134,7 @@ class Operator:
         if broken_value_in(message) or "correct the inventory, then" in f"{message} {hint}":
             self._site.editor.correct()
         option = _OPTION.search(_COMMAND.sub("", hint))
-        if self._power_on(message, hint) or self._start_services(message, hint):
+        if self._power_on(message, hint) or self._start_services(message, hint) or self._revert(message, hint):
             self._run_one([result.line], depth)
         elif option and option[0] not in result.line and not result.line.startswith("runs"):
             self._run_one([f"{result.line} {option[0]}"], depth)
@@ -166,6 +167,14 @@ class Operator:
                 continue
             if "--dead" not in command or any(map(self._site.is_off, _hosts_in(command))):
                 yield command.replace(" --plan", "").strip()
+
+    def _revert(self, message: str, advice: str) -> bool:
+        """Give up the edit of a host, once the same error has advised that twice."""
+        revert = _REVERT.search(advice)
+        if not revert:
+            return False
+        self._tried[message] += 1
+        return self._tried[message] > 1 and self._site.editor.move_back(_hosts_in(revert[0]) or _hosts_in(message))
 
     def _power_on(self, message: str, advice: str) -> bool:
         hosts = _hosts_in(f"{message} {advice}") if _POWER_ON.search(advice) else []

@@ -23,6 +23,7 @@ SETTINGS = {
     "kube-apiserver": Setting("kube_apiserver_extra_args", "max-requests-inflight", {"storage-backend": "nonsense"}),
     "etcd": Setting("etcd_config", "snapshot-count", {"auto-compaction-mode": "nonsense"}),
 }
+_GROUP_BY_INITIAL = {"m": "masters", "e": "etcd", "l": "loadbalancers", "w": "workers", "n": "workers"}
 
 
 def broken_value_in(text: str) -> str:
@@ -48,6 +49,7 @@ class Editor:
         self._numbers = count(74001)
         # The fields of each broken variable, without those that break it.
         self._corrections: dict[str, dict[str, Any]] = {}
+        self._former_groups: dict[str, str] = {}
 
     def edit(self, *edits: str) -> None:
         for edit in edits:
@@ -56,13 +58,19 @@ class Editor:
                 self._change(SETTINGS[subject], is_broken=value == "broken")
             else:
                 self._inventory.move_host(subject, value)
+                self._former_groups[subject] = _GROUP_BY_INITIAL[subject[0]] if value == "standby" else "standby"
 
-    def correct(self) -> bool:
-        """Remove the broken settings; return whether there were any."""
-        was_broken = bool(self._corrections)
+    def move_back(self, names: list[str]) -> bool:
+        """Revert the last edit of each of the hosts ``names``; return whether there was any."""
+        moved = [name for name in names if name in self._former_groups]
+        for name in moved:
+            self._inventory.move_host(name, self._former_groups.pop(name))
+        return bool(moved)
+
+    def correct(self) -> None:
+        """Remove the broken settings."""
         while self._corrections:
             self._inventory.write_variable(*self._corrections.popitem())
-        return was_broken
 
     def _change(self, setting: Setting, *, is_broken: bool) -> None:
         variable = setting.variable

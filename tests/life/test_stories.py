@@ -92,3 +92,12 @@ def test_a_worker_that_waits_for_its_removal_follows_the_endpoint() -> None:
         life.editor.edit("w1=standby")
         assert life.run("set-endpoint --address 10.0.0.1:6443").code == 0
         assert life.cluster.servers("w1") == {"10.0.0.1:6443"}
+
+
+def test_a_host_that_apply_must_refuse_does_not_block_the_other_edits() -> None:
+    with living("one master") as life:
+        life.recover(life.run("set-endpoint --address 10.0.0.1:6443"))
+        life.editor.edit("lb3=loadbalancers", "w4=workers")
+        life.recover(life.run("apply"))
+        assert "lb3" in life.words()["spare_balancer"]
+        assert "w4" in life.words()["worker"]

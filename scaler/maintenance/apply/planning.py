@@ -149,6 +149,13 @@ class RoundPlanner:
             plan = self.plan_round(session, request)
         except (PreflightError, GuardError, UnreachableError) as refusal:
             if not self._leave_out_down_hosts(request, refusal):
+                if (
+                    isinstance(refusal, GuardError)
+                    and request.action in {"add", "remove"}
+                    and not request.was_interrupted
+                ):
+                    way_back = f"to apply the rest, revert the inventory's edit of {host_list(request.names)}"
+                    refusal.hint = "; or, ".join(filter(None, (refusal.hint, way_back)))
                 raise
             return
         self.skipped = plan.skipped | self.skipped

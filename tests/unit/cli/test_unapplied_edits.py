@@ -38,6 +38,8 @@ def test_the_advice_about_listed_masters_that_have_not_joined_keeps_them() -> No
         run = life.controller.run
         assert "scaler apply" in run("add-master m2 m3").error["hint"]
         assert "standby" in run(f"restore --snapshot {snapshot}").error["hint"]
+        missing = [problem for problem in run("status").data["problems"] if "no such Node" in problem["message"]]
+        assert ["add-master" in problem["next"] for problem in missing] == [False, False]
 
 
 @pytest.mark.parametrize("line", ["remove-master m2 m3", "add-master m1"])
