@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import base64
 import gzip
+import io
 import json
+import tarfile
 import tomllib
 from contextlib import ExitStack
 from pathlib import Path
@@ -54,6 +56,19 @@ def scaler(cluster: Cluster, *argv: str) -> str:
     assert done.status == 0, output
     assert_no_password(output, argv)
     return output
+
+
+def copy_with_other_id(image: Path, copy: Path) -> Path:
+    """Copy a docker-archive. A kubelet that has pulled an image no longer counts its other names as preloaded."""
+    with tarfile.open(image) as source, tarfile.open(copy, "w") as target:
+        files = {member.name: file.read() for member in source if (file := source.extractfile(member))}
+        (manifest,) = json.loads(files["manifest.json"])
+        files[manifest["Config"]] += b"\n"
+        for name, content in files.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(content)
+            target.addfile(member, io.BytesIO(content))
+    return copy
 
 
 def pull(cluster: Cluster, node: str, image: str) -> str:
@@ -117,7 +132,8 @@ def test_nodes_pull_with_a_login_and_a_ca(
     (busybox,) = [Path(settings.binaries, image) for image in settings.images if "busybox" in image]
     bridge = str(cluster.hosts["n1"].subnet[1])
     program = debian_program("docker-registry", cache.mkdir("debian"))
-    registry = cleanup.enter_context(serving(program, tmp_path, bridge, busybox, tokens=True))
+    archive = copy_with_other_id(busybox, tmp_path / "image.tar")
+    registry = cleanup.enter_context(serving(program, tmp_path, bridge, archive, tokens=True))
     server = f"{bridge}:{registry.port}"
     image = f"{server}/{REPOSITORY}:1"
     assert pull(cluster, "n1", image) == "ErrImagePull"
