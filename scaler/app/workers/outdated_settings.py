@@ -48,9 +48,6 @@ def add_to_plan(session: Session, state: ClusterState, plan: Plan) -> Plan:
         return plan
     changing = {host.name for host in plan.hosts}
     settings = compare(session.cluster, (node for node in state.nodes if node.name not in changing))
-    messages = [settings.outdated_message]
-    if not plan.empty:
-        # A missing record matters only if new nodes join, which may get other settings.
-        messages.append(settings.not_compared_message)
-    warnings = [f"{message}; {APPLY_ADVICE}" for message in messages if message]
+    messages = filter(None, (settings.outdated_message, settings.not_compared_message))
+    warnings = [f"{message}; {APPLY_ADVICE}" for message in messages]
     return plan.model_copy(update={"warnings": (*warnings, *plan.warnings)})
