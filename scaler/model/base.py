@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 # USER:PASSWORD@ of a URL, whichever characters the password has.
 _LOGIN = re.compile(r"[^'\"/:@]*:(?!//)(?!\s).*@")
+_PASSWORD = re.compile(r"pas+w|\bpass\b|pwd", re.IGNORECASE)
 _SHORT = reprlib.Repr()
 _SHORT.maxstring, _SHORT.maxlevel = 300, 2
 
@@ -77,8 +78,27 @@ def message_of(finding: ErrorDetails) -> str:
     return (wants_text and needs_quotes(finding["input"])) or finding["msg"].removeprefix("Value error, ")
 
 
-def _has_password(value: object) -> bool:
-    return isinstance(value, dict | list) and "password" in _SHORT.repr(value)
+def _may_have_secret(finding: ErrorDetails) -> bool:
+    """Return whether the value of ``finding`` may be a password, or have one, also under a mistyped key."""
+    keys = finding["loc"]
+    last_key = str(keys[-1]) if keys else ""
+    is_mistyped_power = finding["type"] == "extra_forbidden" and "power" in last_key
+    if is_mistyped_power or "registries" in keys or "containerd_config" in keys:
+        return True
+    return bool(_PASSWORD.search(f"{last_key} {_SHORT.repr(finding['input'])}"))
+
+
+def _keys_without_secrets(finding: ErrorDetails) -> list[str]:
+    """Return the keys that lead to ``finding``. In ``registries``, a typing mistake can make a password a key."""
+    keys = [str(key) for key in finding["loc"]]
+    if "registries" not in keys:
+        return keys
+    # YAML reads {password:abc} and the end of {password: a,bc} as keys without a value.
+    if finding["type"] == "extra_forbidden" and finding["input"] is None:
+        keys[-1] = "(a key without a value)"
+    elif keys[-1] == "[key]" and _PASSWORD.search(keys[-2]):
+        keys[-2] = "***"
+    return [_LOGIN.sub("***@", key) for key in keys]
 
 
 def _without_logins(value: object) -> str:
@@ -101,14 +121,11 @@ def input_error(
     lines = []
     for finding in error.errors(include_url=False):
         field = str(finding["loc"][0]) if finding["loc"] else ""
-        path = ".".join(filter(None, ((names or {}).get(str(part), str(part)) for part in finding["loc"])))
+        path = ".".join(filter(None, ((names or {}).get(key, key) for key in _keys_without_secrets(finding))))
         value = finding["input"]
         # The input of a finding about a whole model is all its fields; the message names those that matter.
         has_input = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
-        mistyped_password = finding["type"] == "extra_forbidden" and re.search("power|pas+w", path.rpartition(".")[2])
-        in_secret_variable = "registries" in finding["loc"] or "containerd_config" in finding["loc"]
-        may_be_secret = mistyped_password or in_secret_variable or _has_password(value)
-        given = f" (given: {_without_logins(value)})" if has_input and not may_be_secret else ""
+        given = f" (given: {_without_logins(value)})" if has_input and not _may_have_secret(finding) else ""
         message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):
             message, given = "has no value", ""

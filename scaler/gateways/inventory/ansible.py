@@ -52,8 +52,15 @@ def inventory(path: Path, kind: SourceKind, files: Sources) -> dict[str, Any]:
         error = e.completed.err if e.completed else e.message
         if files.encrypted and _NO_PASSWORD.search(error):
             raise _locked(f"{path}: a file of its variables") from e
-        why = _WHY.search(error)
+        why = _WHY.search(_without_values(error, has_encrypted_files=bool(files.encrypted)))
         raise InputError(f"{path}: Ansible cannot read it: {why[1] or why[2] if why else e.message}") from e
+
+
+def _without_values(error: str, *, has_encrypted_files: bool) -> str:
+    """Return Ansible's ``error`` without the text of the inventory that it quotes, and that may have a password."""
+    if has_encrypted_files:
+        error = re.sub(r"for the tag .*", "for a value that begins with !: put it in quotes", error)
+    return re.sub(r"(host definition '\S+) .*': ", r"\1 ***': ", error)
 
 
 @contextmanager

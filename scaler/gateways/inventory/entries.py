@@ -148,6 +148,9 @@ class YamlDocument:
             if value.tag in _NOT_TEXT and str(safe_yaml.load(self._path, value.value)) != value.value:
                 raise InputError(f"{self._place(value)}: {name}: is read as {_NOT_TEXT[value.tag]}: put it in quotes")
         for name, value in (each for key, inside in used for each in _scalars(key, inside)):
+            # The parsers' own errors quote the tag, which may be a password.
+            if value.tag.startswith("!") and value.tag not in {"!vault", "!vault-encrypted", "!unsafe"}:
+                raise InputError(f"{self._place(value)}: {name}: begins with ! and is read as a tag: put it in quotes")
             # The mode of a file is meant as an octal number.
             if (kind := safe_yaml.misread_as(value)) and not name.lower().endswith("mode"):
                 raise InputError(
@@ -179,7 +182,7 @@ class YamlDocument:
         """Refuse anything but a map or nothing; mostly it is a mistyped colon."""
         if node is not None and not isinstance(node, yaml.MappingNode) and node.tag != _NULL:
             given = node.value.partition("\n")[0] if isinstance(node, yaml.ScalarNode) else "a list"
-            problem = f"expected the {what} as 'name: value', found {given!r}"
+            problem = f"expected the {what} as 'name: value', found {text.without_secret(given)!r}"
             raise text.not_yaml(self._path, self._content, node.start_mark.line, problem)
 
     def _must_be_unique(self, items: list[tuple[Any, Any]], *, deep: bool) -> None:

@@ -30,7 +30,7 @@ _MISTYPED = {
     re.compile(r"^\s*```"): "it was copied with the text: remove the lines with ```",
     re.compile(r"^[\s{-]*[A-Za-z_][\w.-]*:[^\s:/]"): "add a space after the colon",
 }
-_SECRET = re.compile(r"((?:pass|token|secret|key)[\w-]*\W).+", re.IGNORECASE)
+_SECRET = re.compile(r"((?:pass|pasw|pwd|token|secret|key)[\w-]*\W).+", re.IGNORECASE)
 
 
 def read_bytes(path: Path) -> bytes:
@@ -83,6 +83,11 @@ def encoding_of(data: bytes) -> str:
     return {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
 
 
+def without_secret(line: str) -> str:
+    """Return a ``line`` to quote in an error, without all that follows a word like "password"."""
+    return _SECRET.sub(r"\1***", line)
+
+
 def not_yaml(path: Path | str, content: str, line: int | None, problem: str) -> InputError:
     """Return the error about a ``line`` of YAML, counted from 0.
 
@@ -95,6 +100,8 @@ def not_yaml(path: Path | str, content: str, line: int | None, problem: str) -> 
     for number, text in reversed(written[-2:]):
         for pattern, hint in _MISTYPED.items():
             if pattern.search(text):
-                shown = _SECRET.sub(r"\1***", text.strip()[:200])
-                return InputError(f"{path}:{number}: {shown!r} is not 'name: value'", hint=hint)
+                # A line without a name may be the value of a password in the line before.
+                has_name = re.search(r"[:\uff1a]|```", text)
+                shown = repr(without_secret(text.strip()[:200])) if has_name else "this line"
+                return InputError(f"{path}:{number}: {shown} is not 'name: value'", hint=hint)
     return InputError(f"{path}:{line + 1}: {problem}")
