@@ -298,6 +298,20 @@ class ReturnedHost(Value):
     address: str
     components: tuple[str, ...]
 
+    @property
+    def message(self) -> str:
+        """The sentence about the host's state."""
+        components = " and ".join(self.components)
+        return f"{self.name} ({self.address}) was fenced by a restore, and runs {components} again with the old data"
+
+    @property
+    def advice(self) -> str:
+        """The next step for the operator."""
+        return (
+            f"power {self.name} off, and reinstall it; if another machine has its address now, delete its line "
+            "from fenced.txt beside the inventory"
+        )
+
 
 class Status(AliasedValue):
     """The whole snapshot; ``hosts`` has the SSH error of each queried host, empty if it answered.

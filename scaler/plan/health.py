@@ -93,12 +93,7 @@ def lost_quorum(etcd: EtcdSnapshot) -> bool:
 
 def _returned(status: Status) -> Iterator[Problem]:
     for host in status.returned:
-        yield Problem(
-            message=f"{host.name} ({host.address}) was fenced by a restore, and runs {' and '.join(host.components)} "
-            "again with the old data",
-            next=f"power {host.name} off, and reinstall it; if another machine has its address now, delete its line "
-            "from fenced.txt beside the inventory",
-        )
+        yield Problem(message=host.message, next=host.advice)
 
 
 def _etcd(status: Status) -> Iterator[Problem]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.app.inventory.running import ACTIVE_GROUPS, names_by_group, names_of
-from scaler.errors import GuardError, InputError
+from scaler.errors import GuardError, InputError, PreflightError
 from scaler.model.summaries import host_list
 from scaler.plan import quorum
 from scaler.plan.catalog.changes import REMOVE_COMMANDS
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.app.inventory.running import RunningCluster
+    from scaler.model.status import ReturnedHost
 
 ROLES = {"loadbalancers": "a load balancer", "etcd": "a member of etcd", "masters": "a master", "workers": "a worker"}
 
@@ -39,7 +40,8 @@ class HostDifferences:
     inventory's groups contradict each other.
     """
 
-    def __init__(self, running: RunningCluster) -> None:
+    def __init__(self, running: RunningCluster, returned: Sequence[ReturnedHost]) -> None:
+        self._returned = returned
         self.running = running
         self._wanted = names_by_group(running.listed)
         self._actual = names_by_group(running.cluster)
@@ -50,6 +52,8 @@ class HostDifferences:
         self._block_changed_roles()
         self._block_other_runs()
         self._block_changed_addresses()
+        # The kubelet of a fenced master can register a Node, which looks like a worker's.
+        self.blocked |= {host.name: f"{host.message}; {host.advice}" for host in returned}
 
     def rounds(self, *, prune: bool) -> list[RoundRequest]:
         """Return the rounds in their order: interrupted ones, repairs, settings, additions, removals if ``prune``."""
@@ -101,6 +105,12 @@ class HostDifferences:
                 "list each host in its group, or under 'standby' for --prune"
             )
         return warnings
+
+    def must_list_no_returned_host(self) -> None:
+        """Raise PreflightError if the inventory gives a role to a fenced host that runs with its old data."""
+        for host in self._returned:
+            if any(host.name in names for names in self._wanted.values()):
+                raise PreflightError(host.message, hint=host.advice)
 
     def must_end_odd(self, requests: Sequence[RoundRequest]) -> None:
         """Raise GuardError if ``requests`` change the number of etcd's voting members to an even one."""

@@ -73,6 +73,7 @@ class RoundPlanner:
 
     def plan_all(self) -> CombinedPlan:
         """Plan each round, and return the plan of the whole command."""
+        self._differences.must_list_no_returned_host()
         requests = self._differences.rounds(prune=self._options.prune)
         if not self._options.allow_even:
             self._differences.must_end_odd(requests)

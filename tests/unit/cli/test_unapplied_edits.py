@@ -47,3 +47,26 @@ def test_a_refusal_because_of_masters_on_standby_names_prune(line: str) -> None:
     with living("three masters") as life:
         move(life.cluster, m2="standby", m3="standby")
         assert "scaler apply --prune" in life.controller.run(line).error["hint"]
+
+
+def test_apply_neither_removes_nor_adds_a_fenced_master_until_it_is_reinstalled() -> None:
+    with living("three masters") as life:
+        life.power_off("m2")
+        life.power_off("m3")
+        assert life.run("restore --dead-hosts m2,m3").code == 0
+        move(life.cluster, m3="standby")
+        life.cluster.power_on("m3")
+        advice = naming("fenced", "power m3 off", "reinstall")
+        pruned = life.run("apply --prune")
+        assert (pruned.code, pruned.data["removed"], pruned.data["skipped"]) == (2, [], {"m3": advice})
+        assert life.run("apply --check").data["differences"] == {"m3": advice}
+
+        move(life.cluster, m3=MASTER, m4=MASTER)
+        refused = life.run("apply")
+        assert (refused.code, str(refused.error), life.controller.plans) == (4, advice, {})
+
+        life.power_off("m3")
+        life.cluster.reinstall("m3")
+        life.wait()
+        assert set(life.run("apply").data["added"]) == {"m3", "m4"}
+        assert life.run("apply --check").code == 0
