@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _GROUP_OF_ROLE = {"master": "masters", "etcd member": "etcd", "load balancer": "loadbalancers", "worker": "workers"}
 
 
-def names_of(given: Sequence[str | Host]) -> str:
+def format_names(given: Sequence[str | Host]) -> str:
     """Return the names of the ``given`` hosts, as the cluster's lock shows them."""
     return " ".join(host if isinstance(host, str) else host.name for host in given)
 

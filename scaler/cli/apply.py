@@ -71,10 +71,9 @@ def _check(command: ChangeCommand, session: Session) -> None:
 
 def _apply(command: ChangeCommand, options: ApplyOptions, session: Session) -> None:
     from scaler.cli.output import apply_view
-    from scaler.cli.upgrade import recover_api
     from scaler.maintenance.apply.rounds import Applier
 
-    if not recover_api(command, session, "apply"):
+    if not command.recover_api(session, "apply"):
         return
     show = partial(apply_view.show_plan, verbose=command.flags.verbose)
     result = Applier(command.change, session, options, show).apply()

@@ -116,7 +116,7 @@ def _add_master_hosts(
     The hosts are chosen from the inventory first; then the cluster is locked, and the plan is made and run.
     """
     from scaler.app.control_plane.add import plan_masters
-    from scaler.app.new_hosts import choose, names_of
+    from scaler.app.new_hosts import choose, format_names
 
     drain = drain_flags.to_drain()
     given = host_flags.parse_hosts(hosts)
@@ -128,7 +128,7 @@ def _add_master_hosts(
         plan = plan_masters(session, chosen_hosts, allow_even=allow_even, progress=command.report.say, drain=drain)
         command.carry_out(session, plan)
 
-    lock_reason = f"add-master {names_of(given)}"
+    lock_reason = f"add-master {format_names(given)}"
     command.change.on_chosen_hosts(command.flags.cluster, lock_reason, choose_hosts, plan_and_run)
 
 
@@ -206,13 +206,13 @@ def add_etcd(
     Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
     from scaler.app.control_plane import add as use_case
-    from scaler.app.new_hosts import choose, names_of
+    from scaler.app.new_hosts import choose, format_names
 
     with changing("add-etcd", flags) as command:
         given = host_flags.parse_hosts(hosts)
         command.change.on_chosen_hosts(
             flags.cluster,
-            f"add-etcd {names_of(given)}",
+            f"add-etcd {format_names(given)}",
             lambda known: choose(known, given, to_be="etcd member"),
             lambda session, chosen: command.carry_out(
                 session, use_case.plan_members(session, chosen, allow_even=allow_even, progress=command.report.say)

@@ -40,12 +40,12 @@ def add_loadbalancer(
     """
     with changing("add-loadbalancer", replace(flags, prepare=prepare)) as command:
         from scaler.app.load_balancers import add, checks
-        from scaler.app.new_hosts import names_of
+        from scaler.app.new_hosts import format_names
 
         given = host_flags.parse_hosts(hosts)
         command.change.on_chosen_hosts(
             flags.cluster,
-            f"add-loadbalancer {names_of(given)}",
+            f"add-loadbalancer {format_names(given)}",
             lambda known: checks.choose_hosts(known, given),
             lambda session, chosen: command.carry_out(
                 session, add.prepare(session, chosen, progress=command.report.say)

@@ -125,6 +125,31 @@ class ChangeCommand:
         run = self.change.perform(session, plan)
         self._report_run(session.cluster, plan, run, dict(refused or {}))
 
+    def recover_api(self, session: Session, change: str) -> bool:
+        """Bring the API back if an interrupted run of ``change`` has left it down; return whether to continue.
+
+        Otherwise the recovery is reported as the command's result.
+        """
+        from pkgutil import resolve_name
+
+        from scaler.cli.output import outcome
+        from scaler.plan.catalog.changes import HOST_CHANGES
+
+        plan_recovery = resolve_name(f"scaler.{HOST_CHANGES[change].recovers_api}")
+        plan = plan_recovery(session, progress=self.report.say)
+        if plan is None:
+            return True
+        run = self.change.perform(session, plan)
+        if run is None or run.failed:
+            self.report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
+            return False
+        for warning in run.warnings:
+            self.report.warn(warning)
+        # The change needs its own confirmation, and may change hosts that the recovery did not name.
+        self.change.first_plan = None
+        session.begin_planning()
+        return True
+
     def _print_plan(self, session: Runner, proposal: Proposal) -> None:
         """Print the plan for people, with its effect on the installer that built the cluster."""
         from scaler.cli.output import plan_view

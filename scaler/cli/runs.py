@@ -143,7 +143,6 @@ def _resume_run(
     """Plan the missing steps of run ``name``, or of the unfinished run, and perform them as a new run."""
     from scaler.app.runs import resume as host_runs
     from scaler.app.session import Session
-    from scaler.cli.upgrade import recover_api
     from scaler.cloud import resume as cloud_runs
 
     report = command.report
@@ -152,7 +151,7 @@ def _resume_run(
     old_plan = old_run.must_be_understood()
     plan: Plan | PoolPlan
     if isinstance(session, Session):
-        if old_plan.kind.recovers_api and not recover_api(command, session, old_plan.change):
+        if old_plan.kind.recovers_api and not command.recover_api(session, old_plan.change):
             return
         plan = host_runs.plan_resume(session, old_run, all_runs, progress=report.say)
     else:

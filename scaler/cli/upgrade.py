@@ -10,7 +10,7 @@ from scaler import assets
 from scaler.cli import names
 from scaler.cli.flag_groups import Without
 from scaler.cli.options import BasicDrainFlags, ChangeFlags
-from scaler.cli.run_change import ChangeCommand, changing
+from scaler.cli.run_change import changing
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
@@ -96,36 +96,10 @@ def upgrade(
             checks.must_be_own(managed)
 
         def act(session: Session) -> None:
-            if recover_api(command, session):
+            if command.recover_api(session, "upgrade"):
                 command.carry_out(session, planning.prepare(session, request, progress=command.report.say))
 
         command.change.on_hosts(flags.cluster, f"upgrade --to {to}", act, check=checks.must_be_own)
-
-
-def recover_api(command: ChangeCommand, session: Session, change: str = "upgrade") -> bool:
-    """Bring the API back if an interrupted run of ``change`` has left it down; return whether to plan that change now.
-
-    Otherwise the recovery is reported as the command's result.
-    """
-    from pkgutil import resolve_name
-
-    from scaler.cli.output import outcome
-    from scaler.plan.catalog.changes import HOST_CHANGES
-
-    plan_recovery = resolve_name(f"scaler.{HOST_CHANGES[change].recovers_api}")
-    plan = plan_recovery(session, progress=command.report.say)
-    if plan is None:
-        return True
-    run = command.change.perform(session, plan)
-    if run is None or run.failed:
-        command.report.result(outcome.data(plan, run, {}), lambda: outcome.show(run), outcome.error(run, {}))
-        return False
-    for warning in run.warnings:
-        command.report.warn(warning)
-    # The change needs its own confirmation, and may change hosts that the recovery did not name.
-    command.change.first_plan = None
-    session.begin_planning()
-    return True
 
 
 def register(app: typer.Typer) -> None:

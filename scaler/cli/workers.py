@@ -137,7 +137,7 @@ def _require_only_pool(cluster: CloudCluster, hosts: Sequence[str], pool: str) -
 
 def _add_hosts(command: ChangeCommand, given: Sequence[str | Host], pool: str | None, *, keep_going: bool) -> None:
     """Add workers to a self-managed cluster; each of ``given`` is a name in the inventory, or a new host."""
-    from scaler.app.new_hosts import names_of
+    from scaler.app.new_hosts import format_names
     from scaler.app.workers import add, named_hosts
 
     def choose_hosts(cluster: Cluster) -> Sequence[Host]:
@@ -148,7 +148,7 @@ def _add_hosts(command: ChangeCommand, given: Sequence[str | Host], pool: str | 
         command.carry_out(session, prepared.plan, prepared.refused)
 
     # Read the inventory, choose the hosts, then plan and run under the cluster's lock.
-    lock_description = f"add-node {names_of(given)}"
+    lock_description = f"add-node {format_names(given)}"
     command.change.on_chosen_hosts(command.flags.cluster, lock_description, choose_hosts, plan_and_run)
 
 

@@ -58,12 +58,8 @@ class RoleFile:
     check: tuple[str, ...] = ()
     # The list in the file that changes with the control plane: "backends", "peers" or "etcd_servers".
     members: str = ""
-    # Whether the playbook writes the file only if it is missing.
-    keep: bool = False
     # Whether the host puts the path of its own Python into the content.
     runs_python: bool = False
-    # For a variable that the inventory does not set, the pattern that finds its value in the host's file.
-    inherit: Mapping[str, str] = field(default_factory=dict)
     # The user's file on this machine, if the content is a copy of one.
     source: Path | None = None
 
@@ -200,7 +196,7 @@ def _render_file(entry: Mapping[str, Any], role: str, variables: RoleVariables) 
         content = variables.render(entry["template"]).encode()
     else:
         content = str(entry["content"]).encode()
-    optional_keys = entry.keys() & {"mode", "owner", "group", "secret", "members", "keep", "runs_python", "inherit"}
+    optional_keys = entry.keys() & {"mode", "owner", "group", "secret", "members", "runs_python"}
     return RoleFile(
         path=entry["dest"],
         content=content,

@@ -39,7 +39,7 @@ Size = Annotated[int | str, BeforeValidator(_size)]
 
 
 class BaseAction(WrittenValue):
-    """An action."""
+    """What a job does; ``do`` names the command."""
 
     do: str
 

@@ -46,7 +46,7 @@ def changed_hosts(rounds: Sequence[Plan]) -> set[str]:
             names.update(host.name for host in plan.hosts)
         if plan.settings_change:
             names.update(plan.settings_change.hosts)
-        names.update(name for name, change in plan.marks_changes.items() if change.lines())
+        names.update(name for name, change in plan.marks_changes.items() if not change.is_record_only)
     return names
 
 

@@ -387,7 +387,7 @@ class Cluster(Value):
     workers: tuple[Host, ...] = ()
     loadbalancers: tuple[Host, ...] = ()
     standby: tuple[Host, ...] = ()
-    # The inventory as it is written, if the groups above have the hosts that run instead. No run edits its groups then.
+    # For apply, the groups above have the hosts that run, and this is the inventory as written; no run edits it then.
     listed: Cluster | None = Field(default=None, exclude=True, repr=False)
 
     @property

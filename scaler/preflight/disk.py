@@ -63,7 +63,7 @@ def _runtime_root(cluster: Cluster, variables: dict[str, Any], model: WorkerMode
     """Return the directory in which Docker or containerd keeps its images."""
     if docker := docker_of(model, cluster.settings.kubernetes_version):
         return docker.data_root
-    config = model.texts.get("/etc/containerd/config.toml", "") if model else ""
+    config = model.texts.get(containerd_config.PATH, "") if model else ""
     root = re.search(r"(?m)^root *= *[\"'](/[^\"']+)", config)
     return root[1] if root else containerd_config.root_of(variables)
 

@@ -47,7 +47,8 @@ class _Own(NamedTuple):
 
 
 def _check(subject: NewHost) -> Iterator[Violation]:
-    host, variables = subject.host, subject.cluster.variables_of(subject.host, master=subject.becomes != "workers")
+    host = subject.host
+    variables = subject.variables
     if host.variables.get("node_name", host.name) != host.name:
         yield Violation(
             f"node_name is {host.variables['node_name']}, but its Node gets the name {host.name}",

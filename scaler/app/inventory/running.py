@@ -10,38 +10,28 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
-from scaler.app.leaving_hosts import is_silent
+from scaler.app.inventory.groups import groups_changed_by, names_of, with_groups
+from scaler.app.inventory.running_balancers import BalancerFinder
 from scaler.app.load_balancers import direct_api
-from scaler.drivers import lb
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
-from scaler.facts import balancer_host
 from scaler.gateways import kube
 from scaler.gateways.inventory import fenced
-from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
-from scaler.model import backend_lines, edited_files
 from scaler.plan.catalog.changes import ADD_COMMANDS
 from scaler.plan.catalog.steps import has_tag
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.preflight.balancers import why_foreign
 from scaler.steps.base import hosts_except
 from scaler.steps.host_identity import read_identity
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
+    from collections.abc import Collection, Iterable
 
     from scaler.app.session import Session
-    from scaler.facts.balancer_host import BalancerFacts
     from scaler.model.etcd import Member
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
-
-# In the order in which hosts are added.
-ACTIVE_GROUPS = ("loadbalancers", "etcd", "masters", "workers")
-# The timeout for hosts that are not expected to serve; many of them may be off.
-_PROBE_SECONDS = 10.0
 
 
 class OpenChange(NamedTuple):
@@ -88,59 +78,6 @@ def use_for_lost_hosts(session: Session, names: Collection[str], group: str) -> 
         session.cluster = running
 
 
-def names_by_group(cluster: Cluster) -> dict[str, set[str]]:
-    """Return the names of the hosts in each group but standby; a master does not count as a worker."""
-    names = {group: names_of(getattr(cluster, group)) for group in ACTIVE_GROUPS}
-    names["workers"] -= names["masters"]
-    return names
-
-
-def names_of(hosts: Iterable[Host]) -> set[str]:
-    """Return the names of ``hosts``."""
-    return {host.name for host in hosts}
-
-
-def with_groups(listed: Cluster, names: Mapping[str, set[str]]) -> Cluster:
-    """Return the cluster whose groups have the hosts ``names``, with all other hosts of ``listed`` on standby."""
-    # Other installers list masters among the workers, too.
-    masters_among_workers = names["masters"] & names_of(listed.masters) & names_of(listed.workers)
-    names = {**names, "workers": (names["workers"] - names["masters"]) | masters_among_workers}
-    groups = {}
-    active: set[str] = set()
-    for group in ACTIVE_GROUPS:
-        # Keepalived's priorities follow the order in the group.
-        in_order = {host.name: host for host in getattr(listed, group)} | listed.hosts()
-        groups[group] = tuple(host for host in in_order.values() if host.name in names[group])
-        active |= names[group]
-    standby = tuple(hosts_except(listed.hosts().values(), active))
-    cluster = listed.model_copy(update={**groups, "standby": standby, "listed": listed})
-    leaving_balancers = hosts_except(cluster.loadbalancers, names_of(listed.loadbalancers))
-    return cluster.with_hosts(_with_balancer_variables(listed, host) for host in leaving_balancers)
-
-
-def _with_balancer_variables(listed: Cluster, host: Host) -> Host:
-    """Return ``host`` with the variables that it lost with its group: new backends or peers rewrite its files."""
-    if not listed.loadbalancers:
-        return host
-    first, *others = listed.loadbalancers
-    shared = {name: value for name, value in first.variables.items() if name.startswith(("haproxy_", "nginx_"))}
-    for other in others:
-        shared = {name: value for name, value in shared.items() if other.variables.get(name) == value}
-    return host.model_copy(update={"variables": shared | listed.variables_of(host)}) if shared else host
-
-
-def groups_changed_by(plan: Plan, host: Host, *, has_stacked_etcd: bool) -> set[str]:
-    """Return the groups that ``host`` joins or leaves in ``plan``; a master can have further roles."""
-    leaves = plan.removes(host)
-    group = plan.removes_from if leaves else plan.adds_to
-    groups: set[str] = {group} if group else set()
-    if group == "masters" and has_stacked_etcd:
-        groups.add("etcd")
-    if group == "masters" and (leaves or host.name in plan.hosts_of("adds-balancer")):
-        groups.add("loadbalancers")
-    return groups
-
-
 class _RoleFinder:
     """Collects the evidence for the roles of the inventory's hosts."""
 
@@ -154,8 +91,6 @@ class _RoleFinder:
         self._unverified: dict[str, str] = {}
         self._unknown = {node.name: "a Node" for node in self._state.nodes if node.name not in self._hosts}
         self._open_changes: dict[str, OpenChange] = {}
-        # The configuration of each listed load balancer that scaler installed and that runs.
-        self._balancer_files: dict[str, str] = {}
         self._runs = history.runs(self._listed.name)
         self._open_runs = history.open_runs_by_host(self._runs)
 
@@ -172,7 +107,8 @@ class _RoleFinder:
         else:
             masters |= self._find_stopped_masters(masters, joined_nodes)
         names = {"masters": masters, "etcd": members, "workers": joined_nodes - masters}
-        names["loadbalancers"] = self._read_balancers()
+        balancers = BalancerFinder(self._session, self._listed, self._runs)
+        names["loadbalancers"] = balancers.find_serving()
         self._follow_open_runs(names, has_stacked_etcd=has_stacked_etcd)
         if not names["masters"]:
             raise InputError(
@@ -181,14 +117,19 @@ class _RoleFinder:
             )
         cluster = with_groups(self._listed, names)
         return RunningCluster(
-            cluster,
-            self._listed,
-            self._state,
-            self._open_changes,
-            self._unverified,
-            self._unknown,
-            self._find_stale(cluster),
+            cluster=cluster,
+            listed=self._listed,
+            state=self._state,
+            open_changes=self._open_changes,
+            unverified=self._unverified | balancers.unverified,
+            unknown=self._unknown,
+            stale_balancers=[] if self._is_control_plane_changing(cluster) else balancers.find_stale(cluster),
         )
+
+    def _is_control_plane_changing(self, cluster: Cluster) -> bool:
+        """Return whether an unfinished run changes a master, a member or a load balancer."""
+        changing_groups = {change.group for change in self._open_changes.values()}
+        return bool(changing_groups - {"workers"} or self._open_runs.keys() & cluster.control_plane.keys())
 
     def _read_api_servers(self) -> set[str]:
         """Return the hosts behind the Service kubernetes; if it names none, the listed masters that answer."""
@@ -258,94 +199,6 @@ class _RoleFinder:
             elif not member.learner:
                 names.add(name)
         return names
-
-    def _read_balancers(self) -> set[str]:
-        """Return the hosts that have a load balancer for the endpoint; a listed one that does not answer counts."""
-        listed = self._listed
-        settings = listed.settings
-        if settings.balancer_on_each_node or settings.loadbalancer == "external":
-            return names_of(listed.loadbalancers)
-
-        program = lb.own_program(settings)
-        balancers = set()
-        peers: set[str] = set()
-        for name, result in run_each([host.name for host in listed.loadbalancers], self._read_balancer).items():
-            if isinstance(result, ScalerError):
-                self._unverified[name] = result.with_hint
-                balancers.add(name)
-            elif self._has_balancer(result):
-                peers.update(edited_files.peers(result.files.get("keepalived", "")))
-                balancers.add(name)
-                if result.installed and program in result.running:
-                    self._balancer_files[name] = result.files[program]
-        return balancers | self._find_unlisted_balancers(peers - self._fenced.keys())
-
-    def _read_balancer(self, name: str) -> BalancerFacts:
-        return balancer_host.inspect(self._session.ssh, self._hosts[name], self._listed.settings)
-
-    def _find_unlisted_balancers(self, peers: set[str]) -> set[str]:
-        """Return the masters and hosts on standby that serve the endpoint, or are off and ``peers`` of Keepalived."""
-        listed = self._listed
-        balancers: set[str] = set()
-        # A host of a pool is meant to be a worker, so it is contacted only if Keepalived names it.
-        spares = [host for host in listed.standby if not host.pool or host.address in peers]
-        others = sorted(names_of((*listed.masters, *spares)) - names_of(listed.loadbalancers))
-        if not others or not (listed.loadbalancers or listed.settings.vip):
-            return balancers
-        for name, result in run_each(others, self._read_balancer, seconds=_PROBE_SECONDS).items():
-            host = self._hosts[name]
-            if isinstance(result, ScalerError):
-                serves = is_silent(result) and host.address in peers and not self._was_removed(name)
-            else:
-                serves = self._serves_endpoint(host, result)
-            if serves:
-                balancers.add(name)
-        return balancers
-
-    def _was_removed(self, name: str) -> bool:
-        """Return whether the last recorded change of the host ``name`` removed it; Keepalived keeps former peers."""
-        removals = [False]
-        for run in self._runs:
-            if run.plan and run.kind.effect == "membership" and name in run.finished:
-                removals += [run.plan.is_leaving(name)]
-        shared = self._session.shared_journals
-        for journal in shared.stored.values() if shared else ():
-            changes = (*journal.summary.inventory, *journal.summary.balancers)
-            removals += [not change.joins for change in changes if name in change.hosts]
-        return removals[-1]
-
-    def _find_stale(self, cluster: Cluster) -> list[str]:
-        """Return the load balancers that have missed a change of the masters, unless a run is still changing these."""
-        changing_groups = {change.group for change in self._open_changes.values()}
-        if changing_groups - {"workers"} or self._open_runs.keys() & cluster.control_plane.keys():
-            return []
-        address_by_alias: dict[str, str] = {}
-        for host in self._hosts.values():
-            address_by_alias |= dict.fromkeys(host.aliases, host.address)
-        masters = {master.address for master in cluster.masters}
-        stale = []
-        for name, text in self._balancer_files.items():
-            backends = set(backend_lines.backends(text, address_by_alias, edited_files.SECTION))
-            if backends.intersection(address_by_alias) != masters:
-                stale.append(name)
-        return stale
-
-    def _has_balancer(self, facts: BalancerFacts) -> bool:
-        """Return whether a listed host has a load balancer, which may be stopped or another installer's."""
-        settings = self._listed.settings
-        if facts.installed:
-            return True
-        has_backends = bool(backend_lines.hosts(facts.files.get(lb.own_program(settings), "")))
-        return settings.adopted and (has_backends or settings.api_port in facts.ports)
-
-    def _serves_endpoint(self, host: Host, facts: BalancerFacts) -> bool:
-        """Return whether ``host`` has scaler's load balancer for this cluster, and not for a former endpoint."""
-        settings = self._listed.settings
-        if not facts.installed or why_foreign(self._listed, host, facts):
-            return False
-        if settings.vip:
-            return f" {settings.vip}/" in facts.files.get("keepalived", "")
-        return settings.api_port in facts.ports_of(lb.own_program(settings))
 
     def _follow_open_runs(self, names: dict[str, set[str]], *, has_stacked_etcd: bool) -> None:
         """Give each host of an unfinished addition or removal the groups that it had before that run."""

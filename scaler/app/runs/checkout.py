@@ -347,7 +347,7 @@ def _hosts_error(cluster: Cluster, missing: Mapping[str, RecordedChange]) -> Out
 
 
 def _edits_error(cluster: Cluster, edited: Mapping[str, RecordedChange]) -> OutdatedInventoryError:
-    """Return the error that lists the changes that were ``edited`` away, and says how to apply the edit."""
+    """Return the error that lists the changes that an edit has reversed, and says how to apply the edit."""
     lines = [f"{cluster.hosts_file} has an edit that is not applied yet. It reverses:"]
     lines += _describe_changes(cluster, edited)
     removes_hosts = any(record.change.joins for record in edited.values())

@@ -27,6 +27,6 @@ def compare(cluster: Cluster, nodes: Sequence[Node]) -> NodeSettings:
         if node.name not in hosts or _RECORDS.isdisjoint(node.metadata.annotations):
             continue
         change = pool_marks.change_of(cluster, hosts[node.name], node, master=node.name in masters)
-        if change.lines():
+        if not change.is_record_only:
             differing.append(node.name)
     return outdated_settings.compare(cluster, nodes).model_copy(update={"other_labels_or_taints": tuple(differing)})

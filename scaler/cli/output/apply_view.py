@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from scaler.app.change_view import format_count
-from scaler.app.inventory.running import names_by_group
+from scaler.app.inventory.groups import names_by_group
 from scaler.cli.output import outcome, plan_view, renewal_notice
 from scaler.cli.output.console import out, paragraph
 from scaler.engine import history

@@ -6,7 +6,7 @@ import shlex
 from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
-from scaler.app.inventory.running import groups_changed_by, names_by_group, with_groups
+from scaler.app.inventory.groups import cluster_before
 from scaler.cli.output import apply_view, plan_view
 from scaler.cli.output.console import lines as table_lines
 from scaler.cli.output.console import out, paragraph
@@ -15,7 +15,7 @@ from scaler.jobs.actions import Apply
 from scaler.jobs.model import DAYS
 from scaler.model.durations import as_text
 from scaler.model.inventory import Cluster
-from scaler.plan.plan import CombinedPlan, Plan
+from scaler.plan.plan import CombinedPlan
 from scaler.plan.pool_plan import read_plan
 
 if TYPE_CHECKING:
@@ -183,22 +183,10 @@ def _show_rounds(plan: CombinedPlan, listed: Cluster, *, verbose: bool) -> None:
     """Print the plan of a job ``apply``, whose inventory ``listed`` has the groups as they will be afterwards."""
     clusters = [listed]
     for part in reversed(plan.rounds):
-        clusters.insert(0, _cluster_before(clusters[0], part))
+        clusters.insert(0, cluster_before(clusters[0], part))
     apply_view.show_plan(plan, clusters, verbose=verbose)
     if plan.empty:
         out().print("nothing would change")
-
-
-def _cluster_before(after: Cluster, plan: Plan) -> Cluster:
-    """Return the cluster without the hosts that ``plan`` adds, and with those that it removes."""
-    names = names_by_group(after)
-    for host in plan.hosts:
-        for group in groups_changed_by(plan, host, has_stacked_etcd=after.has_stacked_etcd):
-            if plan.removes(host):
-                names[group].add(host.name)
-            elif host.name not in plan.present:
-                names[group].discard(host.name)
-    return with_groups(after.listed or after, names)
 
 
 def show_notified(errors: Mapping[str, str]) -> None:

@@ -147,7 +147,8 @@ class WithSocket(OnHosts):
         """Return the servers of the running process; one is up when its own check of /readyz has passed."""
         servers = haproxy.servers(clients.ssh, host_of(balancer), self.socket)
         return tuple(
-            Backend(_address(each), up=each.up, reason=each.status, disabled=each.disabled) for each in servers
+            Backend(_address(server), up=server.up, reason=server.status, disabled=server.disabled)
+            for server in servers
         )
 
     def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:

@@ -72,7 +72,7 @@ def files_of(cluster: Cluster, host: Host, *, master: bool = False) -> dict[str,
     files = {path: Path(file["src"]) for path, file in variables.get("worker_files", {}).items()}
     for name, access in cluster.registries_of(host, master=master).items():
         if access.ca:
-            files[f"{CERTS_DIRECTORY}/{name}/ca.crt"] = cluster.local_path(access.ca)
+            files[_ca_path(name)] = cluster.local_path(access.ca)
     return files
 
 
@@ -88,8 +88,12 @@ def _own_paths(cluster: Cluster, variables: dict[str, Any]) -> set[str]:
         paths.add(f"{CERTS_DIRECTORY}/{name}/hosts.toml")
     for name, access in variables.get("registries", {}).items():
         if "ca" in access:
-            paths.add(f"{CERTS_DIRECTORY}/{name}/ca.crt")
+            paths.add(_ca_path(name))
     return paths
+
+
+def _ca_path(registry: str) -> str:
+    return f"{CERTS_DIRECTORY}/{registry}/ca.crt"
 
 
 def _read_password(registry: str, access: RegistryAccess) -> str:

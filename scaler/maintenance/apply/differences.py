@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from scaler.app.inventory.running import ACTIVE_GROUPS, names_by_group, names_of
+from scaler.app.inventory.groups import ACTIVE_GROUPS, names_by_group, names_of
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.model.summaries import host_list
 from scaler.plan import quorum

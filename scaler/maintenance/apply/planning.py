@@ -1,7 +1,7 @@
 """Plan all rounds before the first one runs; nothing is changed.
 
-Each round is planned on the cluster as it is now, and knows what the rounds before it will change. A host that is down
-leaves out the work that needs it. Any other refusal ends the command.
+Each round is planned on the cluster as it is now, and knows what the rounds before it will change. Work that needs a
+host that is down is left out. Any other refusal ends the command.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import new_hosts
 from scaler.app.control_plane import add as add_control_plane
 from scaler.app.control_plane import remove as remove_control_plane
-from scaler.app.inventory.running import names_by_group
+from scaler.app.inventory.groups import names_by_group
 from scaler.app.leaving_hosts import is_silent
 from scaler.app.load_balancers import add as add_balancers
 from scaler.app.load_balancers import remove as remove_balancers
@@ -84,7 +84,7 @@ class RoundPlanner:
                     self.skipped.setdefault(name, f"it is removed only after {missing} has joined")
                 continue
             self._add_round(request)
-            if self.rounds and _mends_control_plane(self.rounds[-1].request):
+            if self.rounds and _completes_control_plane(self.rounds[-1].request):
                 self.is_partial = True
                 self._warnings.append("the control plane is completed first; any other change then gets its own plan")
                 break
@@ -149,16 +149,13 @@ class RoundPlanner:
         try:
             plan = self.plan_round(session, request)
         except (PreflightError, GuardError, UnreachableError) as refusal:
-            if not self._leave_out_down_hosts(request, refusal):
-                if (
-                    isinstance(refusal, GuardError)
-                    and request.action in {"add", "remove"}
-                    and not request.was_interrupted
-                ):
-                    way_back = f"to apply the rest, revert the inventory's edit of {host_list(request.names)}"
-                    refusal.hint = "; or, ".join(filter(None, (refusal.hint, way_back)))
-                raise
-            return
+            if self._leave_out_down_hosts(request, refusal):
+                return
+            is_new_edit = request.action in {"add", "remove"} and not request.was_interrupted
+            if isinstance(refusal, GuardError) and is_new_edit:
+                revert_advice = f"to apply the rest, revert the inventory's edit of {host_list(request.names)}"
+                refusal.hint = "; or, ".join(filter(None, (refusal.hint, revert_advice)))
+            raise
         self.skipped = plan.skipped | self.skipped
         if plan.empty:
             self._warnings += plan.warnings
@@ -171,9 +168,7 @@ class RoundPlanner:
         if request.action == "add" and request.group == "workers":
             # A join powers these hosts on.
             hosts = [host for host in hosts if not host.power]
-        down = self._find_down(hosts)
-        for name, reason in down.items():
-            self.skipped[name] = f"{reason}; {self._advice_for(name)}"
+        down = self._skip_if_down(hosts)
         others = tuple(name for name in request.names if name not in down)
         if down and request.group in {"workers", "loadbalancers"}:
             if others:
@@ -182,9 +177,8 @@ class RoundPlanner:
             # Without one of them, etcd could end with an even number of members.
             self.skipped |= dict.fromkeys(others, f"it is changed only together with {host_list(down)}")
         elif request.group != "workers":
-            down = self._find_down((*self._cluster.masters, *self._cluster.etcd))
-            for name, reason in down.items():
-                self.skipped[name] = f"{reason}; {self._advice_for(name)}"
+            down = self._skip_if_down((*self._cluster.masters, *self._cluster.etcd))
+            if down:
                 self.skipped |= dict.fromkeys(others, f"it is changed only after {host_list(down)} is back or removed")
             if down and request is SETTINGS:
                 self._warnings.append(f"no settings are changed: {refusal.message}")
@@ -200,12 +194,13 @@ class RoundPlanner:
         action = "run" if is_on_standby else "move it to 'standby' and run"
         return f"bring it back, or if it is permanently lost, {action}: {lost_host_command(group, name)}"
 
-    def _find_down(self, hosts: Iterable[Host]) -> dict[str, str]:
-        """Return those of ``hosts`` that do not answer over SSH, with the reason."""
-        down = {}
+    def _skip_if_down(self, hosts: Iterable[Host]) -> list[str]:
+        """Skip those of ``hosts`` that do not answer over SSH, and return their names."""
+        down = []
         for name, result in on_each(hosts, lambda host: self._session.ssh.run(host, ["true"])).items():
             if isinstance(result, ScalerError) and is_silent(result):
-                down[name] = result.message
+                self.skipped[name] = f"{result.message}; {self._advice_for(name)}"
+                down.append(name)
         return down
 
     def _hosts_of(self, request: RoundRequest) -> list[Host]:
@@ -245,6 +240,6 @@ class RoundPlanner:
         )
 
 
-def _mends_control_plane(request: RoundRequest) -> bool:
+def _completes_control_plane(request: RoundRequest) -> bool:
     """Return whether control-plane membership is inconsistent until the round has run."""
     return request.action == "repair" or (request.was_interrupted and request.group != "workers")

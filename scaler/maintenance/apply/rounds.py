@@ -7,10 +7,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app.change import CombinedResult, Proposal
-from scaler.app.inventory.running import groups_changed_by, names_by_group, with_groups
+from scaler.app.inventory.groups import cluster_after, names_by_group, with_groups
 from scaler.errors import GuardError, PartialError, ScalerError
 from scaler.gateways import inventory
-from scaler.maintenance.apply.inventory import fingerprint_files, read_differences
+from scaler.maintenance.apply.fingerprint import fingerprint_files
+from scaler.maintenance.apply.inventory import read_differences
 from scaler.maintenance.apply.planning import RoundPlanner
 from scaler.maintenance.settings.view import still_unhealthy
 from scaler.model.summaries import host_list, shown
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.maintenance.apply.planning import ApplyOptions, PlannedRound
     from scaler.model.inventory import Cluster
-    from scaler.plan.plan import CombinedPlan, Plan
+    from scaler.plan.plan import CombinedPlan
 
 _PLAN_AGAIN = "run the same command again: it plans the rest"
 
@@ -89,7 +90,7 @@ class Applier:
         for planned in planner.rounds:
             change.check_round(planned.session, planned.plan)
             session.machine_ids |= planned.session.machine_ids
-            clusters.append(_cluster_after(clusters[-1], planned.plan))
+            clusters.append(cluster_after(clusters[-1], planned.plan))
         fingerprint = fingerprint_files(session.cluster, plan)
         printer = partial(self.show, plan, clusters)
         proposal = Proposal(
@@ -127,7 +128,7 @@ class Applier:
                 outcome = self.change.run_round(current.session, current.plan, committer)
                 result.runs.append((current.plan, outcome))
                 result.skipped |= still_unhealthy(current.plan, outcome)
-            self._follow(current)
+            self._update_cluster(current)
 
     def _plan_again(self, planner: RoundPlanner, confirmed: PlannedRound) -> PlannedRound:
         """Plan a later round on the cluster that the earlier ones have left; refuse what was not confirmed."""
@@ -135,11 +136,11 @@ class Applier:
         session.begin_planning()
         plan = planner.plan_round(session, confirmed.request)
         current = confirmed._replace(plan=plan, session=session)
-        if surprises := list(_unconfirmed_changes(current, confirmed)):
-            raise GuardError("\n".join(["the cluster has changed since the plan:", *surprises]), hint=_PLAN_AGAIN)
+        if unconfirmed := list(_unconfirmed_changes(current, confirmed)):
+            raise GuardError("\n".join(["the cluster has changed since the plan:", *unconfirmed]), hint=_PLAN_AGAIN)
         return current
 
-    def _follow(self, finished: PlannedRound) -> None:
+    def _update_cluster(self, finished: PlannedRound) -> None:
         """Give the session the cluster as the ``finished`` round has left it."""
         cluster = self.session.cluster
         for move in finished.plan.endpoint_moves:
@@ -148,19 +149,7 @@ class Applier:
                 digest = inventory.digest(cluster.hosts_file)
                 listed = with_endpoint(cluster.listed, move.new).model_copy(update={"hosts_digest": digest})
                 cluster = with_groups(listed, names_by_group(cluster))
-        self.session.cluster = _cluster_after(cluster, finished.plan)
-
-
-def _cluster_after(cluster: Cluster, plan: Plan) -> Cluster:
-    """Return ``cluster`` with the hosts that ``plan`` adds, and without those that it removes."""
-    names = names_by_group(cluster)
-    for host in plan.hosts:
-        for group in groups_changed_by(plan, host, has_stacked_etcd=cluster.has_stacked_etcd):
-            if plan.removes(host):
-                names[group].discard(host.name)
-            else:
-                names[group].add(host.name)
-    return with_groups(cluster.listed or cluster, names)
+        self.session.cluster = cluster_after(cluster, finished.plan)
 
 
 def _unconfirmed_changes(current: PlannedRound, confirmed: PlannedRound) -> Iterator[str]:
